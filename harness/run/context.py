@@ -5,7 +5,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Protocol
@@ -15,7 +15,7 @@ from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken
+from harness.core.errors import ClusterBroken, KafkaChaosError
 from harness.core.support.progress import Progress
 from harness.core.wait import waiting_for
 from harness.core.workload import ClientSpec
@@ -44,22 +44,27 @@ class Phases:
     def __init__(self, run_dir: RunDir, progress: Progress) -> None:
         self._run_dir = run_dir
         self._progress = progress
-        self._entries: list[PhaseInfo] = []
+        self.entries: list[PhaseInfo] = []
 
     @contextmanager
     def __call__(self, name: str, waits_for: str = "") -> Iterator[None]:
         """Run the block as the named phase, which reports what it `waits_for` if it takes long."""
         waits_for = waits_for or _WAITS_FOR.get(name, "")
-        place = len(self._entries)
-        self._entries.append(PhaseInfo(name=name, from_ns=time.monotonic_ns()))
+        place = len(self.entries)
+        self.entries.append(PhaseInfo(name=name, from_ns=time.monotonic_ns()))
         self._progress.phase(name)
-        self._run_dir.update(phases=self._entries)
+        self._record()
         try:
             with waiting_for(waits_for) if waits_for else nullcontext():
                 yield
         finally:
-            self._entries[place] = replace(self._entries[place], to_ns=time.monotonic_ns())
-            self._run_dir.update(phases=self._entries)
+            self.entries[place] = replace(self.entries[place], to_ns=time.monotonic_ns())
+            self._record()
+
+    def _record(self) -> None:
+        # Healing and clean-up must not depend on a write. The next one has all phases again.
+        with suppress(OSError):
+            self._run_dir.update(phases=self.entries)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -69,6 +74,7 @@ class RunContext:
     Attributes:
         run_id: 16 hex digits, included in every record.
         stop: set to end the run early.
+        give_up: ends the run early, and lets it raise an error in place of a verdict.
         client: the library that client processes must load; None for the built-in one.
         ended_early: whether an error ended the run before its plan was complete.
         reasons: why the run cannot be VALID.
@@ -97,6 +103,7 @@ class RunContext:
     phase: Phases
     progress: Progress
     stop: threading.Event
+    give_up: Callable[[KafkaChaosError], None] = lambda _: None
     client: ClientLibrary | None = None
     runtime: ClientRuntime = field(default_factory=ClientRuntime)
     ended_early: bool = False
@@ -201,8 +208,11 @@ class RunContext:
 
     def abandon_clients(self) -> None:
         """Stop any clients that are still running, and record how every client exited."""
-        for end in self.at_end:
-            end()
+        with ExitStack() as stack:
+            for end in reversed([*self.at_end, self._stop_remaining]):
+                stack.callback(end)
+
+    def _stop_remaining(self) -> None:
         left = [client for client in self.clients if client.is_running]
         self.note(stop_all(left, timeout_s=10.0))
         CLIENT_EXITS.append(self.run_dir.path, (client.ending() for client in self.clients))

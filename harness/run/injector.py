@@ -217,7 +217,8 @@ class Injector:
             evidence = entry.header.fault.heal(entry.cluster, entry.victims)
         except Exception as error:
             # A custom fault can raise anything.
-            self._note(fault_id, "failed", error=f"heal: {error}")
+            with suppress(OSError):
+                self._note(fault_id, "failed", error=f"heal: {error}")
             raise HealFailed(
                 f"Fault {fault_id}, {what}, could not be healed: {error} The agent tries again "
                 "when its lease ends; `kafka-chaos heal` does now."
@@ -270,9 +271,12 @@ class Injector:
         """
         entries = [e for e in tuple(self.active) if e.lane is not None and lane in (None, e.lane)]
         heals = [self.executor.submit(self.heal, entry) for entry in entries]
-        failures = [str(failure) for heal in heals if (failure := heal.exception())]
+        failures = [failure for heal in heals if (failure := heal.exception())]
+        # Such a fault has been healed, and only the journal lacks that.
+        if unhealed := [str(each) for each in failures if not isinstance(each, OSError)]:
+            raise HealFailed(" ".join(unhealed))
         if failures:
-            raise HealFailed(" ".join(failures))
+            raise failures[0]
 
     def count_hits(self) -> Mapping[str, int]:
         """Return the number of hits so far by the name of the fault, including healed faults."""

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
 from importlib import metadata
@@ -20,7 +20,7 @@ from harness.cluster.protocol.metadata import Shortfall
 from harness.core.clients.library import ClientRuntime
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import KafkaChaosError, WaitTimeout
+from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout, is_disk_full
 from harness.core.support.progress import Progress
 from harness.core.wait import StopOf, occurs, wait_until
 from harness.core.workload import ClientSpec
@@ -40,6 +40,7 @@ from harness.provision.client_packages import ensure_client
 from harness.provision.versions import reject_unknown_versions
 from harness.run.broker_exits import BrokerExits
 from harness.run.context import Phases, Run, RunContext
+from harness.run.disk_watch import DiskWatch
 from harness.run.existing_topics import create_topics
 from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
@@ -88,6 +89,8 @@ class Runner:
     pool: ClusterPool = field(default_factory=ClusterPool)
     deadline_s: float = math.inf
     _limit_bytes: int = field(default=0, init=False)
+    _cause: KafkaChaosError | None = None
+    """Why the run has given up."""
     _is_overdue: bool = False
     _is_reusable: bool = True
     _ended_early: bool = False
@@ -103,32 +106,61 @@ class Runner:
                 not exist. Nothing was started and no folder was created.
             EnvironmentBroken: the versions could not be checked. Nothing was started.
             ClusterBroken: the cluster did not start, or was unhealthy before any fault.
+            DiskFull: the store's disk is nearly full. The cluster has been released.
             HealFailed: a fault could not be healed. The history is still sealed.
         """
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
         getattr(self.run, "preflight", lambda: None)()
         run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
-        write_atomically(run_dir.path / PLAN, plan)
-        self._write_metadata(run_dir)
-        self._limit_bytes = replica_limit_bytes(self.replica_limit_mib, run_dir.path)
-        if warning := limit_warning(getattr(self.run, "replica_bytes", 0), self._limit_bytes):
-            self.progress.say(warning)
+        # The caller's event may also stop other runs.
+        self.stop = StopOf(self.stop)
+        disk, phases = DiskWatch(run_dir.path, self._give_up), Phases(run_dir, self.progress)
         try:
+            write_atomically(run_dir.path / PLAN, plan)
+            self._write_metadata(run_dir)
+            self._limit_bytes = replica_limit_bytes(self.replica_limit_mib, run_dir.path)
+            if warning := limit_warning(getattr(self.run, "replica_bytes", 0), self._limit_bytes):
+                self.progress.say(warning)
+            disk.poll()
+            self._raise_cause()
             with ExitStack() as stack:
                 self._stop_when_overdue(stack)
-                self._execute(run_dir, stack)
+                self._execute(run_dir, phases, disk, stack)
+            run_dir.update(phases=phases.entries)
+            self._complete(run_dir)
         except BaseException as error:
-            if isinstance(error, KafkaChaosError):
-                self._reasons.append(str(error))
+            disk.note(error)
+            # A fault that is still active matters more than the cause.
+            if self._cause is None or isinstance(error, HealFailed | KeyboardInterrupt):
+                self._abort(run_dir, error)
+                raise
+            self._abort(run_dir, self._cause)
+            raise self._cause from None
+        return run_dir
+
+    def _give_up(self, cause: KafkaChaosError) -> None:
+        self._cause = self._cause or cause
+        self.stop.set()
+
+    def _raise_cause(self) -> None:
+        if self._cause:
+            raise self._cause
+
+    def _abort(self, run_dir: RunDir, error: BaseException) -> None:
+        if isinstance(error, KafkaChaosError):
+            self._reasons.append(str(error))
+        # `verify` seals a run that had no room for it.
+        with suppress(OSError):
             run_dir.update(
                 state="aborted",
-                stopped=self.stop.is_set(),
+                stopped=self.stop.is_set() and not self._cause,
                 reasons=self._reasons,
                 ended_ns=time.monotonic_ns(),
             )
             _seal(run_dir)
-            raise
+
+    def _complete(self, run_dir: RunDir) -> None:
         is_overdue = self._is_overdue or had_no_time_for_faults(run_dir)
         stopped = self.stop.is_set() or is_overdue
         if is_overdue:
@@ -144,13 +176,10 @@ class Runner:
             ended_ns=time.monotonic_ns(),
         )
         _seal(run_dir)
-        return run_dir
 
     def _stop_when_overdue(self, stack: ExitStack) -> None:
         if self.deadline_s == math.inf:
             return
-        # The caller's event may also stop other runs.
-        self.stop = StopOf(self.stop)
 
         def stop() -> None:
             self.progress.say("The campaign's budget is spent, so the run is stopped.")
@@ -167,10 +196,9 @@ class Runner:
         left_s = self.deadline_s + _OVERTIME_S - time.monotonic()
         return min(limit_s, max(left_s, _OVERTIME_S))
 
-    def _execute(self, run_dir: RunDir, stack: ExitStack) -> None:
+    def _execute(self, run_dir: RunDir, phase: Phases, disk: DiskWatch, stack: ExitStack) -> None:
         topics = self.run.topics(self.seed)
         names = [topic.name for topic in topics]
-        phase = Phases(run_dir, self.progress)
         client, runtime = self.run.client, ClientRuntime()
         with phase("start"):
             if client is not None:
@@ -186,6 +214,8 @@ class Runner:
             cluster.await_full_isr(names, timeout_s=_STEADY_S)
             # With a custom Compose file, the Kafka version is known only after start-up.
             run_dir.update(cluster_timing_s=cluster.timing_s, **_cluster_fields(cluster.spec))
+        disk.watcher.start()
+        stack.callback(disk.watcher.stop)
         self._watch_machine(run_dir, until_disposed)
         timeline = stack.enter_context(closing(TIMELINE.open(run_dir.path)))
         internal = None
@@ -207,11 +237,12 @@ class Runner:
             cluster=cluster, run_dir=run_dir, run_id=self._run_id, seed=self.seed,
             topics=tuple(names), phase=phase, progress=self.progress, stop=self.stop,
             reasons=self._reasons, client=client, runtime=runtime, deadline_s=self.deadline_s,
-            replaced_unreplicated=tuple(unreplicated),
+            replaced_unreplicated=tuple(unreplicated), give_up=self._give_up,
         )  # fmt: skip
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
         self.run.carry_out(context)
+        self._raise_cause()
         threads.healed_s = time.monotonic()
         self._is_reusable = not context.left_down and (
             self.pool.resets or not context.spoils_cluster
@@ -227,6 +258,7 @@ class Runner:
         settings = cluster.internal_topics()
         run_dir.update(internal_topics=settings)
         self._final_reads(context)
+        self._raise_cause()
 
     def _watch_machine(self, run_dir: RunDir, stack: ExitStack) -> None:
         journal = stack.enter_context(closing(MACHINE.open(run_dir.path)))
@@ -406,8 +438,10 @@ class Runner:
                 cluster.save_logs()
                 self._reasons += cluster.missing_evidence()
             except Exception as error:
+                if is_disk_full(error):
+                    raise
                 # A failed copy must not prevent the verdict or the removal of the cluster.
-                log.exception("could not copy the brokers' files")
+                log.debug("could not copy the brokers' files", exc_info=True)
                 self.progress.say(f"Some of the brokers' files could not be copied: {error}")
                 if cluster.spec.backend.manages_pods:
                     # The verifier excuses the logs that a user's cluster lacks.

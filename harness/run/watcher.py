@@ -67,7 +67,7 @@ class Watcher:
                 if self.stopping.is_set():
                     # Its journal may already be closed.
                     return
-                log.exception("the %s failed", self._name)
+                log.debug("the %s failed", self._name, exc_info=True)
                 self._error = self._error or error
             self.has_polled.set()
             if pause(self._every_s, self.stopping):

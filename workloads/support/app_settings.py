@@ -104,6 +104,9 @@ class AppSettings(Load):
     app_register_schemas: bool = setting(
         False, "Permit new schemas in a registry outside the run's services."
     )
+    app_may_reach: Names = setting(
+        None, "Brokers of another Kafka that the program may connect to.", "HOST:PORT,…"
+    )
     app_topic_record: Pairs = setting((), "--app-record for one topic.", "TOPIC=TEMPLATE")
     app_topic_key: Pairs = setting((), "--app-key for one topic.", "TOPIC=TEMPLATE")
     app_topic_header: Pairs = setting((), "--app-header for one topic.", "TOPIC/NAME=TEMPLATE")
@@ -215,7 +218,14 @@ class AppSettings(Load):
         """Return the fields in a form from which a stored run can be repeated."""
         is_line = bool(self.app_feed) and not self.feed_url
         commands = ("app", "app_feed", "app_dump", "app_setup", "app_registry")
-        lists = ("app_input", "app_output", "app_joined", "app_require", "app_endpoint_status")
+        lists = (
+            "app_input",
+            "app_output",
+            "app_joined",
+            "app_require",
+            "app_endpoint_status",
+            "app_may_reach",
+        )
         pairs: dict[str, Callable[[str, str], str]] = {
             "app_header": stored_header, "app_topic_header": stored_header,
             "app_topic_key": lambda _, text: str(text),
@@ -335,6 +345,7 @@ class AppSettings(Load):
             commands={flag: text for flag, text in commands.items() if text},
             feed_url=self.feed_url,
             endpoint_response=self.app_endpoint_response or "{}",
+            may_reach=tuple(map(_host_and_port, _names(self.app_may_reach))),
         )
 
     def _endpoint_address(self, given: str) -> str:
@@ -455,6 +466,13 @@ class AppSettings(Load):
 def _names(given: Names) -> tuple[str, ...]:
     names = (name.strip() for name in (given.split(",") if isinstance(given, str) else given or ()))
     return tuple(dict.fromkeys(filter(None, names)))
+
+
+def _host_and_port(text: str) -> tuple[str, int]:
+    host, _, port = text.rpartition(":")
+    if not host or "/" in host or not re.fullmatch("[0-9]{1,5}", port) or int(port) >= 1 << 16:
+        raise UsageError(f"--app-may-reach takes HOST:PORT, such as kafka-2:9092, and not {text}.")
+    return host.strip("[]"), int(port)
 
 
 def _is_address(text: str) -> bool:

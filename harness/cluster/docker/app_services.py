@@ -15,7 +15,7 @@ class AppServices:
     """Methods raise ClusterBroken."""
 
     def __init__(self, project: ComposeProject, agent: Agent) -> None:
-        self.project, self._agent = project, agent
+        self.project, self.agent = project, agent
 
     def start_dependencies(
         self, program: Callable[[], Sequence[NodeContainer]]
@@ -23,7 +23,7 @@ class AppServices:
         """Start the services that the program depends on, and return all others by name."""
         self.project.start_stage(DEPENDENCIES)
         return {
-            name: ServiceDependency(name, container, self.project, self._agent, program)
+            name: ServiceDependency(name, container, self.project, self.agent, program)
             for name, container in self.project.dependencies().items()
         }
 

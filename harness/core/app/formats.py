@@ -72,6 +72,7 @@ class AppSetup:
         commands: the setup, feed and dump commands, by flag.
         feed_url: where the inputs are posted.
         endpoint_response: the body of the recording endpoint's responses.
+        may_reach: the other Kafka brokers and registries that the program may connect to.
     """
 
     formats: AppFormats = field(default_factory=AppFormats)
@@ -79,3 +80,4 @@ class AppSetup:
     commands: Mapping[str, str] = field(default_factory=dict)
     feed_url: str | None = None
     endpoint_response: str = "{}"
+    may_reach: tuple[tuple[str, int], ...] = ()

@@ -1,6 +1,5 @@
 """Runs the instances of `--app` as processes of this machine."""
 
-import os
 import shutil
 import signal as signals
 import subprocess
@@ -12,14 +11,16 @@ from pathlib import Path
 import psutil
 
 from harness.core.app.model import Signal
+from harness.core.cluster import Address
 from harness.processes.command import ShellCommand
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.processes.masked_log import MaskedLog
 from harness.processes.program_stacks import freeze, stacks_of_frozen
+from harness.run.app.connections import peers_of
 
 
 def log_file(folder: Path, number: int) -> Path:
-    """Return the file in the run's `app` folder that has all output of an instance."""
+    """Return the file in the run's `app` folder that has the output of an instance."""
     return folder / f"instance-{number}.log"
 
 
@@ -30,7 +31,6 @@ class CommandRuntime:
         self._command, self._variables, self._folder = command, variables, folder
         self._running: dict[int, ShellCommand] = {}
         self._logs: dict[int, MaskedLog] = {}
-        self._logged_before: dict[int, int] = {}
 
     def start(self, number: int) -> None:
         if earlier := self._running.get(number):
@@ -39,7 +39,6 @@ class CommandRuntime:
         state.mkdir(parents=True, exist_ok=True)
         own = {"APP_INSTANCE": str(number), "APP_STATE_DIR": str(state), "PYTHONFAULTHANDLER": "1"}
         self._logs[number] = MaskedLog(log_file(self._folder, number))
-        self._logged_before[number] = log_file(self._folder, number).stat().st_size
         with self._logs[number].stream as log:
             self._running[number] = ShellCommand(
                 self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
@@ -51,9 +50,7 @@ class CommandRuntime:
     def last_output(self, number: int) -> bytes:
         if self.exit_code(number) is not None:
             self._logs[number].drain()
-        with log_file(self._folder, number).open("rb") as log:
-            log.seek(max(self._logged_before[number], log.seek(0, os.SEEK_END) - OUTPUT_BYTES))
-            return log.read()
+        return self._logs[number].tail(OUTPUT_BYTES)
 
     def is_first_process(self, number: int) -> bool:
         del number
@@ -64,6 +61,9 @@ class CommandRuntime:
 
     def pids_of(self, number: int) -> list[int]:
         return list(self._running[number].states())
+
+    def peers(self) -> set[Address]:
+        return peers_of(self.pids())
 
     def addresses(self) -> list[str]:
         return []

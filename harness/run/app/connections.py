@@ -13,9 +13,6 @@ import psutil
 from harness.core.cluster import Address
 from harness.processes.sockets import Connection
 
-_KAFKA_PORTS = frozenset({9092, 19092, 29092, 39092})
-_OTHER_CLUSTER_S = 3.0
-"""A program that copies between clusters gets this long to connect to the run's as well."""
 _BUSY_SHARE = 0.1
 """A program that uses more of a core is taken to be still starting."""
 
@@ -25,14 +22,14 @@ class ConnectionWatch:
 
     Attributes:
         has_connected: one of them has had a connection to one of the `brokers`.
-        others: the other addresses that they have connected to, with the time of the first sample.
+        others: the other addresses that they have connected to.
     """
 
     def __init__(self, pids: Callable[[], Iterable[int]], brokers: Iterable[Address]) -> None:
         self.has_connected = False
-        self.others: dict[Address, float] = {}
+        self.others: set[Address] = set()
         self._pids = pids
-        self._brokers = {address for broker in brokers for address in _resolved(*broker)}
+        self._brokers = resolved(brokers)
         self._cpu_s: dict[int, float] = {}
         self._resets = Counter[Address]()
         # The time before the first sample is that of --app-setup, and not the program's.
@@ -54,19 +51,14 @@ class ConnectionWatch:
                 self._is_blind |= isinstance(error, psutil.AccessDenied)
                 continue
             self.has_connected |= bool(peers & self._brokers)
-            self.others = dict.fromkeys(peers - self._brokers, now_s) | self.others
+            self.others |= peers - self._brokers
         elapsed_s, self._sampled_s = max(0.0, now_s - self._sampled_s), now_s
         if sum(self._cpu_s.values()) - before_s < _BUSY_SHARE * elapsed_s:
             self._idle_s += elapsed_s
 
     def ignores_brokers(self, idle_limit_s: float) -> bool:
-        """Return whether they have not connected, and were idle for long or use another Kafka."""
-        uses_another = any(
-            port in _KAFKA_PORTS and self._sampled_s >= since_s + _OTHER_CLUSTER_S
-            for (_, port), since_s in self.others.items()
-        )
-        is_overdue = uses_another or self._idle_s >= idle_limit_s
-        return is_overdue and not (self.has_connected or self._is_blind)
+        """Return whether they have not connected, and were idle for long."""
+        return self._idle_s >= idle_limit_s and not (self.has_connected or self._is_blind)
 
     def can_reset(self) -> bool:
         if not self._is_accessible:
@@ -98,10 +90,26 @@ class ConnectionWatch:
         return [each for each in connections if _normal(*each.peer) in self._brokers]
 
 
-def _resolved(host: str, port: int) -> list[Address]:
-    with suppress(OSError):
-        return [_normal(str(entry[4][0]), port) for entry in socket.getaddrinfo(host, port)]
-    return []
+def peers_of(pids: Iterable[int]) -> set[Address]:
+    """Return where some processes have connected to, other than to one another."""
+    sockets = []
+    for pid in pids:
+        with suppress(psutil.Error):
+            sockets += psutil.Process(pid).net_connections("tcp")
+    served = {each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN}
+    peers = {
+        _normal(*each.raddr) for each in sockets if each.raddr and each.laddr.port not in served
+    }
+    return peers - {("localhost", port) for port in served}
+
+
+def resolved(addresses: Iterable[Address]) -> set[Address]:
+    """Return the addresses in the form of `peers_of`, without the names that do not resolve."""
+    found = set()
+    for host, port in addresses:
+        with suppress(OSError):
+            found |= {_normal(str(entry[4][0]), port) for entry in socket.getaddrinfo(host, port)}
+    return found
 
 
 def _normal(host: str, port: int) -> Address:

@@ -156,8 +156,8 @@ class InstanceSet:
     def wipe(self, number: int) -> int:
         return self._runtime.wipe(number)
 
-    def close(self) -> None:
-        """Shut all instances down. Later calls do nothing."""
+    def close(self, *, kills: bool = False) -> None:
+        """Shut all instances down, or kill them at once. Later calls do nothing."""
         with self._lock:
             if self._is_closed:
                 return
@@ -166,7 +166,7 @@ class InstanceSet:
         try:
             for number in self._slots:
                 self.hold_down(number)
-                self.signal(number, "SIGTERM")
+                self.signal(number, "SIGKILL" if kills else "SIGTERM")
             self._await_exits(list(self._slots))
         finally:
             self._runtime.close()

@@ -15,6 +15,7 @@ from harness.core.app.dependencies import Dependency
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import DUMP, FEED, AppSpec, BadInput
 from harness.core.app.traffic import Membership, Traffic
+from harness.core.errors import UsageError
 from harness.core.wait import StopOf, pause
 from harness.journals.app import APP_EVENTS, AppEvent, AppPending, AppProgress, BadInputs
 from harness.run.app import preparation
@@ -35,6 +36,7 @@ from harness.run.app.ledger import Ledger
 from harness.run.app.matching import Matching
 from harness.run.app.members import SILENT_S, MemberWatch
 from harness.run.app.other_topics import OtherTopics
+from harness.run.app.outside_peers import OutsidePeers
 from harness.run.app.own_clients import OwnClients
 from harness.run.app.partitioning import check_partitioner
 from harness.run.app.progress import ProgressLedger
@@ -46,6 +48,7 @@ from harness.run.app.traffic import TrafficWatch
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
 
+_PEERS_S = 0.25
 _POLL_S = 0.25
 _REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
 """The other members learn of a new one within the default heartbeat interval."""
@@ -84,9 +87,14 @@ class AppSession:
         )
         self.other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
-        self.connections = None
-        if isinstance(runtime, CommandRuntime) and (brokers := admin.addresses()):
-            self.connections = ConnectionWatch(runtime.pids, brokers.values())
+        self.connections, brokers = None, admin.addresses().values()
+        if isinstance(runtime, CommandRuntime) and brokers:
+            self.connections = ConnectionWatch(runtime.pids, brokers)
+        given = [*brokers, *around.own_servers()]
+        self._outside = OutsidePeers(
+            peers=runtime.peers, brokers=lambda: admin.addresses().values(),
+            permitted=[*given, *setup.may_reach], registry=around.read_only_registry,
+        )  # fmt: skip
         self.can_transact = permits_transactions(admin, context.cluster.spec.kafka)
         self.watchers = [self.instances.watcher]
         context.at_end.append(self._close)
@@ -128,6 +136,7 @@ class AppSession:
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("record of the program's progress", self._record_progress, every_s=1.0),
             Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),
+            Watcher("watch of the program's connections", self._check_peers, every_s=_PEERS_S),
             Watcher("watch of the run's own clients", self.clients.replace_stopped, every_s=1.0),
         ]
 
@@ -170,6 +179,13 @@ class AppSession:
     def have_joined(self) -> bool:
         """Return whether every instance has had the time to join its group."""
         return self.instances.since_start_s() >= self._join_s
+
+    def _check_peers(self) -> None:
+        try:
+            self._outside.check()
+        except UsageError as error:
+            self._context.give_up(error)
+            self.instances.close(kills=True)
 
     def close_program(self) -> None:
         for watcher in self.watchers:

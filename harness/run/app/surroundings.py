@@ -17,11 +17,13 @@ from harness.core.app.dependencies import ENDPOINT_SERVICE, RELAY_GREETING
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import AppSpec
 from harness.core.app.queries import Queries
+from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.secrets.masking import MASKS
 from harness.provision.routes import LOOPBACK
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.app.endpoint import RecordingEndpoint
+from harness.run.app.registry_proxy import RegistryProxy
 from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.context import RunContext
 
@@ -33,6 +35,7 @@ class Surroundings:
 
     Attributes:
         variables: the environment of the program and of the setup, feed and dump commands.
+        read_only_registry: the address of an outside registry, which they reach through a proxy.
     """
 
     def __init__(self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path) -> None:
@@ -52,9 +55,15 @@ class Surroundings:
         if self._compose:
             context.at_end.append(self._save_logs)
             self._start_services(self._compose)
+        self.read_only_registry: Address | None = None
         self.registry_url = spec.registry and self._registry_url(spec.registry)
-        # Variables are stored, so they cannot have a password.
-        if self.registry_url and "@" not in self.registry_url:
+        if self.registry_url and not (self.registries or setup.formats.may_register):
+            proxy = RegistryProxy(self.registry_url)
+            context.at_end.append(proxy.close)
+            self.variables["SCHEMA_REGISTRY_URL"] = proxy.url
+            self.read_only_registry = _address_in(self.registry_url)
+        elif self.registry_url and "@" not in self.registry_url:
+            # Variables are stored, so they cannot have a password.
             self.variables["SCHEMA_REGISTRY_URL"] = self.registry_url
         self.runtime: CommandRuntime | ServiceRuntime
         if spec.service and self._compose:
@@ -67,6 +76,13 @@ class Surroundings:
     def registries(self) -> list[str]:
         """The services at the host of --app-registry; none if it is outside the run."""
         return services_at(self._spec.registry_host or "", self._services)
+
+    def own_servers(self) -> list[Address]:
+        """Return those that a command is told of."""
+        brokers = self.variables["KAFKA_BOOTSTRAP_SERVERS"].split(",")
+        urls = [text for name, text in self.variables.items() if name.endswith("_URL")]
+        urls += (f"//{each.strip().rpartition('//')[2]}" for each in brokers)
+        return [] if self._spec.service else list(map(_address_in, urls))
 
     def feed_settings(self, url: str) -> dict[str, object]:
         """Return the settings with which the feeder reaches a URL."""
@@ -84,7 +100,7 @@ class Surroundings:
             networks = self._program()[: len(numbers)]
         else:
             networks = [services.network_of(services.dependency_containers()[names[0]])]
-        port = parts.port or (443 if parts.scheme == "https" else 80)
+        _, port = _address_in(url)
         addresses = [services.address_of(each, port, greeting) for each in networks]
         if not addresses or not all(addresses):
             raise UsageError(f"{url} cannot be reached, because {names[0]} is not running.")
@@ -151,3 +167,8 @@ class Surroundings:
             for name, container in containers.items():
                 log = MASKS.apply_to_bytes(container.log(lines=_LOG_LINES))
                 (self._folder / f"service-{name}.log").write_bytes(log)
+
+
+def _address_in(url: str) -> Address:
+    parts = urlsplit(url)
+    return parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)

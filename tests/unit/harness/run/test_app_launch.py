@@ -95,13 +95,6 @@ def test_a_program_with_other_connections_is_stopped_once_it_has_been_idle(port)
     assert not watch.ignores_brokers(idle_limit_s=3600)
 
 
-def test_a_program_that_uses_another_kafka_is_stopped_without_that_wait(port, monkeypatch):
-    monkeypatch.setattr(connections, "_KAFKA_PORTS", {port})
-    monkeypatch.setattr(connections, "_OTHER_CLUSTER_S", 0)
-
-    assert sampled(1).ignores_brokers(idle_limit_s=3600)
-
-
 def test_a_long_setup_does_not_count_as_time_in_which_the_program_was_idle(monkeypatch):
     now_s = 0.0
     monkeypatch.setattr(connections, "time", SimpleNamespace(monotonic=lambda: now_s))
