@@ -5,6 +5,7 @@ import re
 import sys
 import threading
 import time
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -53,6 +54,14 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip tests that need a Docker engine where there is none; under CI, fail them."""
     if item.get_closest_marker("docker"):
         require_engine()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _own_state(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep the record of the tests' runs out of the home folder."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
+        yield
 
 
 @pytest.fixture

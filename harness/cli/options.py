@@ -21,13 +21,15 @@ from harness.cli.settings import (
     scenario_of,
 )
 from harness.cli.sources import STEPS, scenario_argument
-from harness.configuration.overrides import SCHEDULE_FLAGS
+from harness.configuration.overrides import CONSENT_FIELDS, SCHEDULE_FLAGS
 from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
 from harness.core.secrets.commands import placeholders_in, require_passwords
 from harness.core.workload_hooks import workload_hooks
+from harness.journals.plan import PLAN
+from harness.journals.run_dir import RunDir
 
 DEFAULT_STORE = Path("runs")
 
@@ -49,6 +51,13 @@ Again = Annotated[
         "--again",
         metavar="RUN",
         help="Repeat the run in this folder with the same settings, seed and plan.",
+    ),
+]
+Trust = Annotated[
+    bool | None,
+    typer.Option(
+        "--trust",
+        help="Execute the commands in a run folder that you did not make on this machine.",
     ),
 ]
 PlanFile = Annotated[
@@ -232,7 +241,12 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
 
     --again takes both from an earlier run. It overrides the environment and all files, and cannot
     be combined with another setting's flag, except those that `_stored_experiment` accepts.
+    Only a command with a store starts runs; any other must execute nothing from a run folder, and
+    learns of one through its parameter `is_stored`.
     """
+    parameters = inspect.signature(command).parameters
+    _, _, *own_parameters = (each for name, each in parameters.items() if name != "is_stored")
+    starts_runs = "store" in parameters
 
     def with_experiment(given: Flags, **others: Any) -> None:  # noqa: ANN401
         flags = {name: given[name] for name in _RUN_PARAMETERS}
@@ -240,6 +254,8 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
         if given["plan"] is not None:
             if again is not None:
                 raise UsageError("--again uses the run's own plan: leave out --again or --plan.")
+            if starts_runs and (folder := _run_of_plan(given["plan"])):
+                _require_trust(folder, given, plan_only=True)
             flags = _with_plan(given["plan"], flags)
         if steps := context.meta.get(STEPS):
             if given["plan"] is not None:
@@ -251,11 +267,25 @@ def experiment(command: Callable[..., None]) -> Callable[..., None]:
             command(scenario, new_seed() if seed is None else seed, **others)
             return
         typed = {name: flags[name] for name in flags if _is_on_command_line(context, name)}
-        command(*_stored_experiment(again, typed, subject="--again"), **others)
+        others |= {"is_stored": True} if "is_stored" in parameters else {}
+        if starts_runs:
+            _require_trust(again, given)
+        command(*_stored_experiment(again, typed, subject="--again", consent=flags), **others)
 
-    _, _, *own_parameters = inspect.signature(command).parameters.values()
     flags = {**_RUN_PARAMETERS, "plan": PlanFile, "again": Again, "context": typer.Context}
+    flags |= {"trust": Trust} if starts_runs else {}
     return _with_flags(command, with_experiment, flags, own_parameters)
+
+
+def _run_of_plan(path: Path) -> Path | None:
+    folder = path.resolve().parent
+    return folder if path.resolve().name == PLAN and (folder / "run.json").is_file() else None
+
+
+def _require_trust(folder: Path, given: Flags, *, plan_only: bool = False) -> None:
+    from harness.cli.trust import require_trust
+
+    require_trust(RunDir.open(folder), is_trusted=bool(given["trust"]), plan_only=plan_only)
 
 
 def _warn_without_checklist(scenario: Scenario, flags: Flags) -> None:
@@ -272,21 +302,25 @@ def stored_experiment(command: Callable[..., None]) -> Callable[..., None]:
     def with_stored(given: Flags, **others: Any) -> None:  # noqa: ANN401
         context = given["context"]
         typed = {name: given[name] for name in flags if _is_on_command_line(context, name)}
-        command(*_stored_experiment(others["path"], typed, subject=command.__name__), **others)
+        path, subject = others["path"], command.__name__
+        _require_trust(path, given)
+        command(*_stored_experiment(path, typed, subject=subject, consent=given), **others)
 
     help_ = "The run's value again, if it has a password."
     flags: dict[str, Any] = {
         name: Annotated[kind, option(_spelling(name), help=help_)] for name, kind in kinds.items()
-    } | {"skip": Skip}
+    } | {name: BY_NAME[name].parameter for name in ("skip", *CONSENT_FIELDS)}
     _, _, *own_parameters = inspect.signature(command).parameters.values()
     by_keyword = [each.replace(kind=each.KEYWORD_ONLY) for each in own_parameters]
-    return _with_flags(command, with_stored, {**flags, "context": typer.Context}, by_keyword)
+    more = {"trust": Trust, "context": typer.Context}
+    return _with_flags(command, with_stored, flags | more, by_keyword)
 
 
-def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scenario, int]:
-    """Return a run's scenario and seed. `typed` may only give passwords, cases and skips."""
+def _stored_experiment(
+    path: Path, typed: Flags, *, subject: str, consent: Flags | None = None
+) -> tuple[Scenario, int]:
+    """Return a run's scenario and seed. `typed` may only give passwords, cases, skips, consent."""
     from harness.configuration.overrides import repeated
-    from harness.journals.run_dir import RunDir
     from harness.run.user_commands import commands_of
 
     def reject(names: list[str]) -> None:
@@ -297,14 +331,16 @@ def _stored_experiment(path: Path, typed: Flags, *, subject: str) -> tuple[Scena
             )
 
     typed = dict(typed)
+    of_pods = [name for name in CONSENT_FIELDS if typed.pop(name, None) is not None]
     cases, skip = typed.pop("app_cases", None), typed.pop("skip", None)
     supplied = {name: placeholders_in(str(value)) for name, value in typed.items()}
     reject([name for name in typed if not supplied[name]])
-    scenario, seed = repeated(RunDir.open(path), cases, skip)
+    scenario, seed = repeated(RunDir.open(path), cases, skip, consent)
     commands = commands_of(scenario)
     require_passwords(commands)
     stored = {name for _, command in commands for name in placeholders_in(command)}
     reject([name for name in typed if not supplied[name] <= stored])
+    reject([] if scenario.cluster.kubernetes else of_pods)
     return scenario, seed
 
 

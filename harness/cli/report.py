@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from harness.cli import console
-from harness.cli.options import RunFolder
+from harness.cli.options import KubeContext, RunFolder
 from harness.core.errors import UsageError
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import RunDir, write_atomically
@@ -31,6 +31,7 @@ def report(
             help="Write coverage.md instead, for a run or a campaign that had --coverage.",
         ),
     ] = False,
+    kube_context: KubeContext = None,
 ) -> None:
     """Regenerate report.html, junit.xml and summary.md for a verified run."""
     from verifiers.report import write_report
@@ -49,12 +50,12 @@ def report(
         raise UsageError(f"{path} has no verdict yet: run `kafka-chaos verify {path}` first.")
     run_dir.reject_pruned()
     if bug_report:
-        console.say(f"bug report: {write_bug_report(run_dir)}")
+        console.say(f"bug report: {write_bug_report(run_dir, kube_context)}")
     else:
         console.print_lines(write_report(run_dir.path))
 
 
-def write_bug_report(run_dir: RunDir) -> Path:
+def write_bug_report(run_dir: RunDir, kube_context: str | None = None) -> Path:
     """Write the draft into a run's folder; raise UsageError if the run has no violation."""
     from verifiers.report.bug_report import bug_report
     from verifiers.report.record_reading import read_record
@@ -65,7 +66,9 @@ def write_bug_report(run_dir: RunDir) -> Path:
             f"{run_dir.path} is {record.report.verdict.name}, so there is no violation to report."
         )
     shrunk = _latest_shrunk(run_dir)
-    scenario = shrunk.read_text(encoding="utf-8") if shrunk else _whole_scenario(run_dir)
+    scenario = (
+        shrunk.read_text(encoding="utf-8") if shrunk else _whole_scenario(run_dir, kube_context)
+    )
     file = run_dir.path / BUG_REPORT
     write_atomically(file, bug_report(record, scenario=scenario, is_shrunk=shrunk is not None))
     return file
@@ -77,7 +80,7 @@ def _latest_shrunk(run_dir: RunDir) -> Path | None:
     return max((file for file in files if file.parent.name.endswith(suffix)), default=None)
 
 
-def _whole_scenario(run_dir: RunDir) -> str:
+def _whole_scenario(run_dir: RunDir, kube_context: str | None = None) -> str:
     """Return a scenario file with the steps that the run's plan had."""
     from harness.cli.scenario_file import scenario_text
     from harness.configuration.overrides import repeated, with_topic
@@ -85,7 +88,7 @@ def _whole_scenario(run_dir: RunDir) -> str:
     from harness.core.schedule import Script
     from harness.run.nemesis import plan
 
-    scenario, seed = repeated(run_dir)
+    scenario, seed = repeated(run_dir, consent={"kube_context": kube_context})
     steps = plan(scenario, seed)
     duration_s = max([scenario.duration_s, *(step.at_s + step.hold_s for step in steps)])
     scripted = replace(scenario, schedule=Script(script=steps), duration_s=duration_s)

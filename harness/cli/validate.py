@@ -9,6 +9,7 @@ import typer
 
 from harness.app_records.check import sample_records, template_warnings
 from harness.app_records.schema import load_schema
+from harness.app_records.templates import is_function
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.nightly import explicit_flags
@@ -81,7 +82,7 @@ def _validate_night(path: Path, context: typer.Context) -> None:
 
 
 @experiment
-def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
+def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bool = False) -> None:
     """Check a scenario, night or Compose file and client settings without starting a cluster."""
     from harness.cluster.docker.compose_files.preview import planned_changes
     from harness.run.nemesis import plan
@@ -109,13 +110,14 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False) -> None:
         for warning in template_warnings(setup.formats):
             console.say(warning)
     if app := workload_hooks(scenario.workload).application:
-        document |= _print_expected(app, setup.formats if setup else AppFormats())
+        formats = setup.formats if setup else AppFormats()
+        document |= _print_expected(app, formats, is_stored=is_stored)
         document["untried_cases"] = _print_untried(scenario, app)
     if spec.client_config:
         summary = summarize_client_properties(Path(spec.client_config))
         document["client_config"] = asdict(summary)
         _print_client_config(summary)
-    checks = _check_protocol(scenario)
+    checks = _check_protocol(scenario, is_stored=is_stored)
     document["client_checks"] = None if checks is None else [asdict(each) for each in checks]
     failed = dict.fromkeys(each.op for each in checks or () if each.is_failure)
     document["gaps"] = [asdict(gap) for gap in known_gaps(scenario)]
@@ -140,13 +142,16 @@ def _print_untried(scenario: Scenario, app: AppSpec) -> dict[str, str]:
     return {name: reason for name, (_, reason) in untried.items()}
 
 
-def _print_expected(app: AppSpec, formats: AppFormats) -> dict[str, list[str]]:
+def _print_expected(app: AppSpec, formats: AppFormats, *, is_stored: bool) -> dict[str, list[str]]:
     """Check any queries, and print and return the first rows that they expect of sample inputs."""
     from harness.journals.comparison import CONSOLE_ROWS
     from harness.journals.output_checks import check_line
     from harness.run.app.comparer import check_queries
 
     if app.queries is None:
+        return {}
+    if is_stored and any(is_function(each.record) for each in formats.inputs.values()):
+        console.say("Not checked: the stored app_record function, and the queries on its records.")
         return {}
     result = check_queries(app, formats)
     rows = [
@@ -195,10 +200,13 @@ def _print_records(formats: AppFormats) -> dict[str, dict[str, str]]:
     return records
 
 
-def _check_protocol(scenario: Scenario) -> "list[CheckResult] | None":
+def _check_protocol(scenario: Scenario, *, is_stored: bool) -> "list[CheckResult] | None":
     """Check a custom client or a built-in adapter against a mock cluster, and print the results."""
     client = scenario.client
     if client is None or client.kind in ("librdkafka", "java"):
+        return None
+    if is_stored:
+        console.say(f"Not checked, because a stored client is not executed: {str(client)!r}")
         return None
     from harness.host.cache import cache_folder
     from harness.provision.client_packages import ensure_client, reject_unknown_client

@@ -71,6 +71,7 @@ _SHARED_CLUSTER_TOPIC = "kafka-chaos-orders"
 _PLAN_FIELDS = ("faults", "dense_faults", "targets", "patterns", "hold_s", "gap_s", "steps")
 SCHEDULE_FLAGS = ("faults", "dense_faults", "targets", "patterns", "hold", "gap")
 """The flags that configure a generated schedule. Explicit steps replace them."""
+CONSENT_FIELDS = ("kube_context", "allow_other_topics")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -376,14 +377,8 @@ def _workload(scenario: Scenario, overrides: Overrides) -> Workload:
     return changed
 
 
-def repeated(
-    run_dir: RunDir, app_cases: str | None = None, skip: str | None = None
-) -> tuple[Scenario, int]:
-    """Return the scenario and seed of a stored run. Raises UsageError for the run of a claim.
-
-    The scenario has the steps of the run's plan, unless `app_cases` replaces them by these cases of
-    the checklist. `skip` adds to the names that the run skipped.
-    """
+def stored_overrides(run_dir: RunDir) -> Overrides:
+    """Return the settings of a stored run. Raises UsageError for the run of a claim."""
     run, _ = salvage_info(run_dir.meta())
     if run.claim is not None:
         raise UsageError(f"{run_dir.path} is the run of a claim: repeat it with `{run.command}`.")
@@ -393,8 +388,26 @@ def repeated(
             "the flags of the run instead."
         )
     owner = f"settings in {run_dir.path / 'run.json'}"
-    overrides = Overrides(**field_values(Overrides, released_settings(run), owner=owner))
-    overrides = replace(overrides, skip=skipped_names(overrides.skip, skip))
+    return Overrides(**field_values(Overrides, released_settings(run), owner=owner))
+
+
+def repeated(
+    run_dir: RunDir,
+    app_cases: str | None = None,
+    skip: str | None = None,
+    consent: Mapping[str, Any] | None = None,
+) -> tuple[Scenario, int]:
+    """Return the scenario and seed of a stored run, without executing any of its commands.
+
+    The scenario has the steps of the run's plan, unless `app_cases` replaces them by these cases of
+    the checklist. `skip` adds to the names that the run skipped. `CONSENT_FIELDS` are taken from
+    `consent`, never from the folder.
+    """
+    overrides, (run, _) = stored_overrides(run_dir), salvage_info(run_dir.meta())
+    assert run.seed is not None  # noqa: S101 (checked with the settings)
+    given = (overrides.cluster.get("kubernetes") and consent) or {}
+    cluster = {**overrides.cluster, **{name: given.get(name) for name in CONSENT_FIELDS}}
+    overrides = replace(overrides, cluster=cluster, skip=skipped_names(overrides.skip, skip))
     if app_cases is not None:
         workload = {**overrides.workload, "app_cases": app_cases}
         unplanned: dict[str, Any] = dict.fromkeys((*_PLAN_FIELDS, "duration_s"))

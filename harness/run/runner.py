@@ -26,6 +26,7 @@ from harness.core.wait import StopOf, occurs, wait_until
 from harness.core.workload import ClientSpec
 from harness.history.manifest import write_manifest
 from harness.history.seal import seal
+from harness.host.own_runs import record_own_run
 from harness.journals.clock import clock_name
 from harness.journals.machine import MACHINE
 from harness.journals.operations import OPERATIONS_JOURNAL
@@ -119,6 +120,7 @@ class Runner:
         try:
             write_atomically(run_dir.path / PLAN, plan)
             self._write_metadata(run_dir)
+            record_own_run(run_dir)
             self._limit_bytes = replica_limit_bytes(self.replica_limit_mib, run_dir.path)
             if warning := limit_warning(getattr(self.run, "replica_bytes", 0), self._limit_bytes):
                 self.progress.say(warning)

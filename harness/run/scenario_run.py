@@ -206,7 +206,10 @@ class ScenarioRun:
 
     def again(self, run: Path, seed: int) -> str:  # noqa: ARG002 (the folder holds the seed)
         """Return the command line that repeats the run from the settings in its folder."""
-        return shlex.join(["kafka-chaos", "run", "--again", str(run)])
+        cluster = self.scenario.cluster
+        context = ["--context", cluster.kube_context] if cluster.kube_context else []
+        allowed = ["--allow-other-topics", "on"] if cluster.allow_other_topics else []
+        return shlex.join(["kafka-chaos", "run", "--again", str(run), *context, *allowed])
 
     def plan_json(self, seed: int) -> str:
         """Return the schedule for the seed."""

@@ -173,7 +173,7 @@ def replay(wanted: Wanted, run: str, store: Path, stop: threading.Event) -> Tria
     write_unpatched_settings(store / run, folder / "settings")
     command = [
         *(sys.executable, "-m", "kafka_chaos", "run", "--again", str(folder / "settings")),
-        *("--json", "--store", str(folder)),
+        *("--json", "--trust", "--store", str(folder)),
     ]
     log, begin_s = folder / "replay.log", time.monotonic()
     say(f"{wanted}: replaying {run}; log: {log}")

@@ -37,6 +37,8 @@ from harness.campaigns.shared.repetitions import (
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
+from harness.configuration.consent import needing_consent
+from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA
@@ -222,6 +224,12 @@ def run_search(search: Search, session: Session) -> SearchSummary:
     folder = open_folder(session, f"*-search-{search.seed}{session.shard.suffix}", settings)
     search.shard, search.jobs = session.shard, session.jobs
     search.stored = {int(each["number"]): each for each in executed_in(folder)}
+    stored = {line for each in search.stored.values() for line in needing_consent(each["flags"])}
+    if added := sorted(stored - {*needing_consent(search.flags)}):
+        raise UsageError(
+            f"Cannot resume {folder}: its runs have {', '.join(added)}, which you did not give. "
+            "Run without --resume."
+        )
     if not session.resume:
         record_earlier_runs(folder)
     search.earlier = earlier_runs(folder)

@@ -58,14 +58,15 @@ def test_every_fault_is_repeated_with_its_steps(name, invoke, tmp_path, monkeypa
     # A later release may sample other steps.
     monkeypatch.setattr("harness.core.pattern.Deck.hold_s_of", lambda *_: 1.0)
 
-    again, seed = repeated(run_dir)
-    (tmp_path / "report.yaml").write_text(_whole_scenario(run_dir))
+    again, seed = repeated(run_dir, consent=of_family)
+    (tmp_path / "report.yaml").write_text(_whole_scenario(run_dir, of_family.get("kube_context")))
     code, reported, err = invoke("plan", "report.yaml", "--json")
 
     assert f'"{name}"' in original
     assert plan_json(again, seed) == original
     assert cluster_to_start(again) == cluster_to_start(scenario)
-    assert plan_json(repeated(stored(again, tmp_path / "second"))[0], seed) == original
+    second, _ = repeated(stored(again, tmp_path / "second"), consent=of_family)
+    assert plan_json(second, seed) == original
     first_of_shrink = replace(again, schedule=schedule_of(plan(again, seed)))
     assert steps_in(plan_json(first_of_shrink, seed)) == steps_in(original)
     assert code == 0, err

@@ -136,7 +136,7 @@ def stored_run(tmp_path, passwords):
 @pytest.mark.parametrize("words", ["run --again", "shrink", "bisect --good 3.9.1"])
 @pytest.mark.parametrize("given", [(), ("--app-dump", f"{DUMP} -t")])
 def test_repeating_a_run_names_the_flag_to_give_again(invoke, stored_run, words, given):
-    code, _, err = invoke(*words.split(), stored_run, *given)
+    code, _, err = invoke(*words.split(), stored_run, "--trust", *given)
 
     assert code == 2
     assert "give --app-dump again, with the same command" in err
@@ -156,7 +156,7 @@ def test_the_password_is_read_from_its_source(invoke, stored_run, monkeypatch, p
     assert invoke("plan", "--again", stored_run, *given)[0] == 0
     assert with_passwords(stored) == DUMP
     passwords.clear()
-    assert "verdict" in invoke("shrink", stored_run, *given)[2]
+    assert "verdict" in invoke("shrink", stored_run, "--trust", *given)[2]
 
 
 def test_a_program_gets_its_passwords_and_its_log_has_none(tmp_path, monkeypatch):
@@ -276,7 +276,7 @@ def test_a_run_with_a_secret_header_is_repeated_with_it(invoke, tmp_path, passwo
     assert invoke("plan", "--again", path, flag, header)[0] == 0
     assert list(passwords.values()) == ["tiger42"]
     passwords.clear()
-    assert "verdict" in invoke("shrink", path, flag, header)[2]
+    assert "verdict" in invoke("shrink", path, "--trust", flag, header)[2]
 
     # Earlier releases stored the header itself.
     file = run_dir.path / "run.json"
