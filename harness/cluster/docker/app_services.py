@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from harness.cluster.agent import Agent
 from harness.cluster.docker.compose_files.app_service import container_name
-from harness.cluster.docker.compose_files.stages import DEPENDENCIES
+from harness.cluster.docker.compose_files.stages import DEPENDENCIES, FOLLOWERS
 from harness.cluster.docker.containers import ComposeProject, NodeContainer
 from harness.cluster.docker.run_container import RunContainer
 from harness.cluster.docker.service_dependency import ServiceDependency
@@ -20,8 +20,19 @@ class AppServices:
     def start_dependencies(
         self, program: Callable[[], Sequence[NodeContainer]]
     ) -> dict[str, ServiceDependency]:
-        """Start the services that the program depends on, and return all others by name."""
-        self.project.start_stage(DEPENDENCIES)
+        """Start the services that the program depends on, and return them by name."""
+        return self._start(DEPENDENCIES, program)
+
+    def start_followers(
+        self, program: Callable[[], Sequence[NodeContainer]]
+    ) -> dict[str, ServiceDependency]:
+        """Start the services that depend on the running program, and return all by name."""
+        return self._start(FOLLOWERS, program)
+
+    def _start(
+        self, stage: str, program: Callable[[], Sequence[NodeContainer]]
+    ) -> dict[str, ServiceDependency]:
+        self.project.start_stage(stage)
         return {
             name: ServiceDependency(name, container, self.project, self.agent, program)
             for name, container in self.project.dependencies().items()

@@ -213,7 +213,7 @@ class ComposeProject:
         if stage in self._topology.stages:
             self.create_services([stage])
             try:
-                with waiting_for("the services that the program depends on"):
+                with waiting_for("the other services of the Compose file"):
                     self.start_service(stage)
             except ClusterBroken as error:
                 logs = (

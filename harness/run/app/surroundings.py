@@ -84,6 +84,14 @@ class Surroundings:
         urls += (f"//{each.strip().rpartition('//')[2]}" for each in brokers)
         return [] if self._spec.service else list(map(_address_in, urls))
 
+    def start_followers(self) -> None:
+        """Start the services that depend on the program. Call it once its instances have started.
+
+        It waits for their conditions, such as `service_healthy`, and raises ClusterBroken.
+        """
+        if self._compose:
+            self._dependencies = self._compose.start_followers(self._program) | self._dependencies
+
     def feed_settings(self, url: str) -> dict[str, object]:
         """Return the settings with which the feeder reaches a URL."""
         urls = self._urls(url, RELAY_GREETING)

@@ -46,7 +46,7 @@ from harness.cluster.docker.compose_files.redaction import private_variables, wi
 from harness.cluster.docker.compose_files.replacement import insert_brokers
 from harness.cluster.docker.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.docker.compose_files.services import AGENT_SERVICE, Service
-from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS, add_stages
+from harness.cluster.docker.compose_files.stages import DEPENDENCIES, FOLLOWERS, JOBS, add_stages
 from harness.cluster.docker.topology import Topology
 from harness.cluster.node import Node
 from harness.core.errors import EnvironmentBroken
@@ -210,7 +210,9 @@ def _with_document(topology: Topology, file: ComposeFile, document: Mapping[str,
         topology,
         compose=to_yaml(document),
         shown=to_yaml(shown) if shown != document else None,
-        stages=tuple(stage for stage in (JOBS, DEPENDENCIES) if stage in document["services"]),
+        stages=tuple(
+            stage for stage in (JOBS, DEPENDENCIES, FOLLOWERS) if stage in document["services"]
+        ),
     )
 
 
@@ -242,11 +244,11 @@ def _add_services(
     for name in (name for name in file.egress if name in services):
         say(f"{name} can connect to everything that this machine can (--compose-egress).")
     later = file.other_services if file.replaced else app.later if app else ()
-    add_stages(document, later, app.name if app else None, image=image, labels=labels)
+    add_stages(document, later, app, image=image, labels=labels)
     if app is not None:
         if app.endpoint:
             add_endpoint(document, app, image=image)
-        instances = add_instances(document, app, bootstrap=brokers)
+        instances = add_instances(document, app, bootstrap=brokers, say=say)
         if app.name in confined:
             confined = [*(name for name in confined if name != app.name), *instances]
     return add_gates(document, confined, image=image, labels=labels)

@@ -1,14 +1,21 @@
 """Turn the service of `--app-service` into one service per instance, which start later."""
 
 import copy
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Self
 
 from harness.cluster.docker.compose_files.mounts import Document
-from harness.cluster.docker.compose_files.services import Services, with_dependencies
+from harness.cluster.docker.compose_files.services import (
+    Services,
+    copies_of,
+    services_at,
+    with_dependencies,
+)
 from harness.core.app.dependencies import AUTO_ENDPOINT, ENDPOINT_SERVICE
 from harness.core.errors import UsageError
+from harness.core.support.progress import Say
 
 INSTANCE_LABEL = "kafka-chaos.app-instance"
 DEPENDENCY_LABEL = "kafka-chaos.dependency"
@@ -18,26 +25,44 @@ _STATE_DIR = "/var/lib/kafka-chaos-app"
 
 @dataclass(frozen=True, slots=True)
 class AppService:
-    """The program's service. `later` has it, and the services that only it depends on.
+    """The program's service.
 
-    `endpoint` is the host name of the recording endpoint.
+    Attributes:
+        later: it, its `followers`, and the services that only those depend on.
+        endpoint: the host name of the recording endpoint.
+        followers: the services that depend on it, and so start after it.
+        is_entered: a command of the run executes in an instance, and may read its volumes.
     """
 
     name: str
     instances: int
     later: frozenset[str] = frozenset()
     endpoint: str | None = None
+    followers: frozenset[str] = frozenset()
+    is_entered: bool = False
 
-    def with_later(self, services: Services, *, needed: set[str], started: set[str]) -> Self:
-        """Find `later`, given the services that the cluster needs and all that start with it."""
+    def with_later(
+        self, services: Services, *, needed: set[str], started: set[str], hosts: Sequence[str]
+    ) -> Self:
+        """Find the order of the `started` services. The cluster has `needed` some of them.
+
+        The run calls `hosts`, possibly before the program starts, so none of them can follow it.
+        """
         if self.name not in services or self.name in needed:
             problem = "is part of the Kafka cluster" if self.name in needed else "is not a service"
             others = ", ".join(sorted(set(services) - needed)) or "the file has no other"
             raise UsageError(
                 f"--app-service {self.name} {problem}; choose your program ({others})."
             )
-        own = with_dependencies([self.name], services) - started
-        return replace(self, later=frozenset({self.name, *own}))
+        called = with_dependencies((n for h in hosts for n in services_at(h, services)), services)
+        dependents = {n for n in started if self.name in with_dependencies([n], services)}
+        followers = dependents - called - {self.name}
+        own = with_dependencies([self.name, *followers], services)
+        early = needed | with_dependencies(started - own, services)
+        return replace(
+            self, later=frozenset({self.name, *(own - early)}), followers=frozenset(followers),
+            is_entered=any(host.startswith(f"{self.name}-instance-") for host in hosts),
+        )  # fmt: skip
 
 
 def instance_service(service: str, number: int) -> str:
@@ -52,15 +77,18 @@ def state_volume(instance: str) -> str:
     return f"{instance}-state"
 
 
-def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[str]) -> list[str]:
+def add_instances(
+    document: Document, app: AppService, *, bootstrap: Sequence[str], say: Say
+) -> list[str]:
     """Replace the program's service by its instances and a spare one, in place; return them.
 
     The document must have its final name, labels and networks.
     """
     services, name = document["services"], app.name
     service = services.pop(name)
-    for other in services.values():
-        (other.get("depends_on") or {}).pop(name, None)
+    for other in services:
+        _refer_to_instances(other, services[other], app, say)
+    private = _private_volumes(service, document, app, say)
     service.pop("scale", None)
     for key in ("replicas", "restart_policy"):
         (service.get("deploy") or {}).pop(key, None)
@@ -77,14 +105,63 @@ def add_instances(document: Document, app: AppService, *, bootstrap: Sequence[st
             "APP_INSTANCE": str(number),
             "APP_STATE_DIR": _STATE_DIR,
         }
+        for mount in (
+            each for each in instance.get("volumes") or [] if each.get("source") in private
+        ):
+            mount["source"] = f"{own}-volume-{mount['source']}"
+            document["volumes"][mount["source"]] = {"labels": dict(service["labels"])}
         state = {"type": "volume", "source": state_volume(own), "target": _STATE_DIR}
         instance["volumes"] = [*(instance.get("volumes") or []), state]
-        _connect(instance, name, is_first=number == 0)
+        _connect(instance, [name, service.get("container_name")], is_first=number == 0)
         if number == app.instances and instance.get("networks"):
             # The spare's gate always runs, so the service's names would lead to a closed port.
             instance["networks"] = dict.fromkeys(instance["networks"])
         services[own] = instance
     return [instance_service(name, number) for number in range(app.instances + 1)]
+
+
+def _refer_to_instances(name: str, service: Document, app: AppService, say: Say) -> None:
+    """Let a follower wait for every instance. Any other reference leads to the first."""
+    instances = [instance_service(app.name, number) for number in range(app.instances)]
+    if condition := (service.get("depends_on") or {}).pop(app.name, None):
+        if name not in app.followers:
+            say(f"{name} starts before {app.name}, on which it depends, because the run calls it.")
+            return
+        say(f"{name} starts after the instances of {app.name} ({condition['condition']}).")
+        service["depends_on"] |= {each: dict(condition) for each in instances}
+    for key in ("network_mode", "pid", "ipc"):
+        if service.get(key) == f"service:{app.name}":
+            service[key] = f"service:{instances[0]}"
+    own = re.compile(rf"^(service:)?{re.escape(app.name)}(?=:|$)")
+    for key in service.keys() & {"links", "volumes_from"}:
+        service[key] = [own.sub(instances[0], each) for each in service[key]]
+
+
+def _private_volumes(service: Document, document: Document, app: AppService, say: Say) -> set[str]:
+    """Return the volumes of which each instance gets its own, and report the writable others."""
+    private, others = set(), document["services"]
+    for mount in service.get("volumes") or []:
+        source = mount.get("source")
+        if mount["type"] != "volume" or not source or mount.get("read_only"):
+            continue
+        users = [
+            n for n in others for m in others[n].get("volumes") or [] if m.get("source") == source
+        ]
+        reasons = {
+            "it is a copy of your files": document["volumes"][source].get("external"),
+            f"it is also mounted in {', '.join(users)}": users,
+            "the file's replicas do": copies_of(service) > 1,
+            "a command of the run may read it": app.is_entered,
+        }
+        if reason := next(filter(reasons.get, reasons), None):
+            say(
+                f"The instances of {app.name} share the volume at {mount['target']}, because "
+                f"{reason}. Keep the state of one instance in $APP_STATE_DIR."
+            )
+        else:
+            say(f"Each instance of {app.name} gets a volume of its own in place of {source}.")
+            private.add(source)
+    return private
 
 
 def add_endpoint(document: Document, app: AppService, *, image: str) -> None:
@@ -102,8 +179,8 @@ def add_endpoint(document: Document, app: AppService, *, image: str) -> None:
         service["environment"] = {"APP_ENDPOINT_URL": url, **(service.get("environment") or {})}
 
 
-def _connect(instance: Document, name: str, *, is_first: bool) -> None:
-    """Let the service's name resolve to every instance. The first keeps what must be unique."""
+def _connect(instance: Document, names: Sequence[str | None], *, is_first: bool) -> None:
+    """Let the service's names resolve to every instance. The first keeps what must be unique."""
     if not is_first:
         for key in ("ports", "hostname", "mac_address"):
             instance.pop(key, None)
@@ -112,4 +189,5 @@ def _connect(instance: Document, name: str, *, is_first: bool) -> None:
     networks = instance["networks"] = instance.get("networks") or {"default": None}
     for network, given in networks.items():
         kept = (given or {}) if is_first else {}
-        networks[network] = {**kept, "aliases": [*(given or {}).get("aliases", []), name]}
+        aliases = [*(given or {}).get("aliases", []), *filter(None, names)]
+        networks[network] = {**kept, "aliases": list(dict.fromkeys(aliases))}

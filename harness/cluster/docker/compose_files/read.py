@@ -197,7 +197,7 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
         of_app = with_dependencies([app.name] if app else [], services)
         started = needed | with_dependencies([*extra_services, *(called - of_app)], services)
         if app is not None:
-            app = app.with_later(services, needed=needed, started=started)
+            app = app.with_later(services, needed=needed, started=started, hosts=hosts)
             started |= app.later
         keep_services(document, started)
         _reject_incomplete_images(document)

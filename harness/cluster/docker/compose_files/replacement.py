@@ -51,6 +51,7 @@ class Replaced:
     Attributes:
         secured: the protocol of each old listener with TLS or SASL, by port.
         removed: the host names of the old controllers and ZooKeeper servers.
+        is_found: the file has a broker. If not, the only stub has the usual name.
     """
 
     stubs: tuple[ServiceNode, ...]
@@ -58,10 +59,16 @@ class Replaced:
     published: tuple[int, ...]
     secured: Mapping[int, str]
     removed: frozenset[str]
+    is_found: bool = True
 
     def __str__(self) -> str:
         addresses = [f"{each.service}:{port}" for each in self.stubs for port in self.ports]
         addresses += [f"localhost:{port}" for port in self.published]
+        if not self.is_found:
+            return (
+                f"No Kafka was found in the file. Built-in brokers are added at {addresses[0]}: "
+                "your program must connect there, or to $KAFKA_BOOTSTRAP_SERVERS."
+            )
         return (
             f"The built-in brokers replace the file's Kafka and its settings, at "
             f"{', '.join(addresses)}."
@@ -78,6 +85,7 @@ def stub_brokers(document: Document, cluster: str | None, program: str | None) -
     kafka = choose_cluster(everything, services, cluster) if everything else {}
     others = other_brokers(document, everything, program)
     brokers = [n for n in kafka if kafka[n].kind == "broker"] + others or [_DEFAULT_NAME]
+    is_found = brokers[0] in services
     protocols = dict.fromkeys(_called_ports(brokers, {*everything, *brokers}, document), _PLAIN)
     for name in brokers:
         own = dict.fromkeys(redpanda_ports(services.get(name, {})), _PLAIN)
@@ -109,6 +117,7 @@ def stub_brokers(document: Document, cluster: str | None, program: str | None) -
     )
     return Replaced(
         stubs=tuple(nodes), ports=ports, published=tuple(published), removed=hosts,
+        is_found=is_found,
         secured={port: protocol for port, protocol in protocols.items() if protocol != _PLAIN},
     )  # fmt: skip
 
@@ -142,21 +151,24 @@ def check_lost_addresses(document: Document, replaced: Replaced) -> list[str]:
     Raises UsageError for a secured listener, unless it is in a file, which may not be in use.
     """
     services, stubs = document["services"], {stub.service for stub in replaced.stubs}
-    warnings: dict[tuple[str, object], str] = {}
+    warnings: list[str] = []
     for name in sorted(set(services) - stubs):
+        secured: dict[str, list[str]] = {}
         for setting in settings_of(services[name], document):
             for host, port in setting.addresses():
                 is_broker = bool(stubs & set(services_at(host, services)))
                 if (is_broker and port not in replaced.ports) or host.lower() in replaced.removed:
                     protocol = replaced.secured.get(port) if is_broker else None
                     text = _lost(name, setting, f"{host}:{port}", protocol)
-                    warnings.setdefault((name, port), text)
+                    warnings.append(text)
             if match := _SECURITY.search(f"{setting.place}={setting.text}"):
-                warnings[name, match[1]] = (
-                    f"{name} asks for {match[1]} in {setting.place}, which the built-in brokers do "
-                    f"not offer it: let it {_USE_PLAINTEXT}"
-                )
-    return list(warnings.values())
+                secured.setdefault(match[1], []).append(setting.place)
+        warnings += [
+            f"{name} asks for {protocol} in {', '.join(places)}, which the built-in brokers do not "
+            f"offer it: let it {_USE_PLAINTEXT}"
+            for protocol, places in secured.items()
+        ]
+    return list(dict.fromkeys(warnings))
 
 
 def _lost(name: str, setting: Setting, address: str, protocol: str | None) -> str:
