@@ -189,6 +189,11 @@ def _not_one_of(value: str, choices: tuple[str, ...]) -> str:
 def _sasl(file: _File) -> Config:
     key = file.first_set("sasl.mechanism", "sasl.mechanisms") or "sasl.mechanism"
     mechanism = (file.get(key) or "").upper()
+    if any(re.search(r"(?i)AWS_MSK_IAM|amazon\.msk\.auth", each) for each in file.values.values()):
+        raise UsageError(
+            f"{file.path} uses MSK's IAM login, which is not supported. Enable SASL/SCRAM or TLS "
+            "client certificates on the cluster, as MSK allows beside IAM, and use that listener."
+        )
     if mechanism and mechanism not in _MECHANISMS:
         raise file.error(key, _not_one_of(mechanism, _MECHANISMS))
     if jaas := file.get("sasl.jaas.config"):

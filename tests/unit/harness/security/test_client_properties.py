@@ -115,7 +115,7 @@ def test_jaas_options(tmp_path, options, password):
         (f"{SASL}sasl.jaas.config={SCRAM} required password=hush;", "without credentials"),
         (f'{SASL}sasl.jaas.config={SCRAM} required password="hush;', "quote that is not closed"),
         (f"{SASL}sasl.jaas.config=a.Krb5LoginModule required p=hush;", "neither PlainLoginModule"),
-        (f"{SASL}sasl.mechanism=AWS_MSK_IAM", "is AWS_MSK_IAM; it must be one of PLAIN, SCRAM"),
+        (f"{SASL}sasl.mechanism=NTLM", "is NTLM; it must be one of PLAIN, SCRAM"),
         (f"{SASL}sasl.mechanism=OAUTHBEARER", "is OAUTHBEARER; it must be one of PLAIN, SCRAM"),
         (f"{SASL}config.providers=env\nsasl.password=${{env:hush}}", "uses a config provider"),
         ("security.protocol=SASL_SSL\nsasl.username=a\nsasl.password=hush", "default is GSSAPI"),
@@ -178,3 +178,17 @@ def test_stored_access_settings_hold_no_secret(tmp_path: Path) -> None:
     assert access.config()["sasl.password"] == "hush"
     assert access.config()["bootstrap.servers"] == "127.0.0.1:9092"
     assert Access("b:1").config() == {"bootstrap.servers": "b:1"}
+
+
+@pytest.mark.parametrize(
+    "login",
+    [
+        "sasl.mechanism=AWS_MSK_IAM",
+        "sasl.mechanism=OAUTHBEARER\nsasl.login.callback.handler.class=software.amazon.msk.auth.X",
+    ],
+)
+def test_an_iam_login_is_refused_with_what_to_enable(tmp_path, login):
+    (path := tmp_path / "msk.properties").write_text(f"security.protocol=SASL_SSL\n{login}")
+
+    with pytest.raises(UsageError, match="Enable SASL/SCRAM or TLS client certificates"):
+        read_client_properties(path)
