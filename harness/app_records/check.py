@@ -17,6 +17,7 @@ from harness.core.app.model import FEED
 from harness.core.errors import UsageError
 
 _LIKE_NO_KEY = ("none", "null", "nil", "~")
+_BEFORE_JSON = re.compile(r"(?>\s*(?:(?://|#|--|~~~).*|```\w*|/\*(?s:.*?)\*/))+")
 _SAMPLES = 3
 """A float may hold one id by chance."""
 
@@ -84,8 +85,13 @@ def _check_text(subject: str, template: str, formats: AppFormats) -> None:
 
 
 def _check_json(subject: str, topic: str, formats: AppFormats) -> None:
-    has_schema = topic in formats.schemas
-    if has_schema or templates.LIKE_JSON.match(formats.inputs[topic].record):
+    has_schema, record = topic in formats.schemas, formats.inputs[topic].record
+    if (before := _BEFORE_JSON.match(record)) and templates.LIKE_JSON.match(record, before.end()):
+        raise UsageError(
+            f"{subject} has {before[0].split()[0][:20]} before its JSON, which every record would "
+            "have too: remove the comment or the Markdown fence."
+        )
+    if has_schema or templates.LIKE_JSON.match(record):
         try:
             json.loads(
                 Renderer(AppFormats(inputs=formats.inputs), topic, SAMPLE_RUN)(0).text,

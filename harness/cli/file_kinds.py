@@ -1,4 +1,4 @@
-"""Tell scenario files, night files and Compose files apart by their content."""
+"""Tell scenario files, night files and other YAML files apart by their content."""
 
 from pathlib import Path
 from typing import Any, Literal
@@ -8,7 +8,7 @@ from harness.cli.single_values import COMMANDS, are_templates, are_words
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
 
-FileKind = Literal["scenario", "night", "compose"]
+FileKind = Literal["scenario", "night", "compose", "kubernetes", "known"]
 
 
 def kind_of_file(path: Path) -> FileKind:
@@ -20,14 +20,20 @@ def kind_of_file(path: Path) -> FileKind:
     try:
         # Nodes are enough, and Compose has tags that PyYAML cannot construct.
         text = read_yaml_text(path, what="file", max_value_chars=MAX_SETTINGS_FILE_BYTES)
-        root = yaml.compose(text, yaml.SafeLoader)
+        roots = (each for each in yaml.compose_all(text, yaml.SafeLoader) if each.value)
+        root = next(roots, None)
     except (UsageError, yaml.YAMLError):
         return "scenario"
+    if isinstance(root, yaml.SequenceNode):
+        keys = (key.value for each in root.value if each.id == "mapping" for key, _ in each.value)
+        return "known" if "fingerprint" in keys else "scenario"
     if not isinstance(root, yaml.MappingNode):
         return "scenario"
     values = {key.value: value for key, value in root.value if key.id == "scalar"}
     if values.keys() & {"services", "include"}:
         return "compose"
+    if values.keys() >= {"apiVersion", "kind"}:
+        return "kubernetes"
     varies = "exclude" in values or any(_varies(name, value) for name, value in values.items())
     return "night" if varies and "steps" not in values else "scenario"
 
@@ -56,7 +62,12 @@ def _varies(name: str, node: Any) -> bool:  # noqa: ANN401 (PyYAML's node)
     )
 
 
-def reject_compose_file(path: Path, *, expected: str, advice: str) -> None:
-    """Raise UsageError if a Compose file was passed in place of another kind."""
-    if kind_of_file(path) == "compose":
-        raise UsageError(f"{path} is a Compose file, not a {expected}: {advice}.")
+def reject_other_kind(path: Path, *, expected: str, advice: str) -> None:
+    """Raise UsageError for a file that has no settings. `advice` is for a Compose file."""
+    others = {
+        "compose": ("a Compose file", advice),
+        "kubernetes": ("a Kubernetes manifest", "name its cluster by --kubernetes NAMESPACE/NAME"),
+        "known": ("a file of known findings", f"give it to a campaign as --known {path}"),
+    }
+    if other := others.get(kind_of_file(path)):
+        raise UsageError(f"{path} is {other[0]}, not a {expected}: {other[1]}.")

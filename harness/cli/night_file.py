@@ -9,9 +9,16 @@ from typing import Any
 
 from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
-from harness.cli.file_kinds import reject_compose_file
+from harness.cli.file_kinds import reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import BY_NAME, Flags, as_given, scenario_of, setting_name
+from harness.cli.settings import (
+    BY_NAME,
+    Flags,
+    as_given,
+    is_text_setting,
+    scenario_of,
+    setting_name,
+)
 from harness.cli.single_values import (
     COMMANDS,
     QUOTE_RECORD,
@@ -41,8 +48,8 @@ _EXCLUDE, _SCENARIO = "exclude", "scenario"
 
 def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
     """Read a campaign file, with defaults from `below`; raise UsageError for mistakes."""
-    reject_compose_file(path, expected="night file", advice="name it there as `compose: FILE`")
-    file = read_yaml(path, what="nightly campaign file")
+    reject_other_kind(path, expected="night file", advice="name it there as `compose: FILE`")
+    file = read_yaml(path, what="nightly campaign file", is_text=is_text_setting)
     if not isinstance(file.document, dict):
         reject(path, [file.mistake((), "The file must be a mapping of settings.")])
     mistakes: list[Mistake] = []
@@ -121,7 +128,7 @@ def _choices(file: YamlFile, name: object, value: Any) -> tuple[Choice, ...] | M
         weighted = list(value.items())
     else:
         weighted = [(each, 1.0) for each in (value if _varies(name, value) else [value])]
-    if not weighted:
+    if not weighted or any(each is None for each, _ in weighted):
         return file.mistake(place, f"{name} has no value.")
     choices = []
     for each, weight in weighted:

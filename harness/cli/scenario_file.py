@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cli.settings import BY_NAME, flags_of, setting_name
+from harness.cli.settings import BY_NAME, flags_of, is_text_setting, setting_name
 from harness.cli.single_values import QUOTE_RECORD
 from harness.configuration.app_checklist import case_step
 from harness.configuration.descriptions import (
@@ -132,7 +132,7 @@ def is_scenario_file(scenario: object) -> bool:
 
 def read_scenario_file(path: Path) -> ScenarioFile:
     """Parse a file and collect its mistakes; raise UsageError if it is not readable YAML."""
-    file = read_yaml(path, what="scenario file")
+    file = read_yaml(path, what="scenario file", is_text=is_text_setting)
     document, marks = file.document, file.marks
     if document is None or document == {}:
         message = (
@@ -163,10 +163,12 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         elif all(isinstance(entry, (str, bool, int, float)) for entry in entries):
             key = setting_name(str(name))
             settings[key] = _beside(path.parent, key, value)
+        elif value is None:
+            is_key = setting is not None and setting.name == "app_key"
+            hint = f" For records without a key, write {name}: none." * is_key
+            note((name,), f"{name} has no value.{hint}")
         elif setting is not None and setting.name == "app_record":
             note((name,), QUOTE_RECORD)
-        elif setting is not None and setting.name == "app_key" and value is None:
-            note((name,), f"For records without a key, write {name}: none.")
         else:
             hint = " Quote a template that begins with a brace." * str(name).startswith("app")
             note((name,), f"{name} must be a plain value or a list of plain values.{hint}")

@@ -62,6 +62,12 @@ def setting_name(spelling: str) -> str:
     return next((stored for stored, plain in _PLAIN_NAMES.items() if plain == name), name)
 
 
+def is_text_setting(spelling: str) -> bool:
+    """Return whether a key of a file is a setting, and not one that is on or off."""
+    setting = BY_NAME.get(setting_name(spelling))
+    return setting is not None and setting.type is not bool
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Setting:
     """A flag and the field that it sets.

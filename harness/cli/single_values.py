@@ -58,7 +58,7 @@ def single_value(name: str, value: object) -> object:
         return value
     if name not in COMMANDS:
         raise several_values(name)
-    # YAML has changed words such as `yes`, and quotes would disable the shell's syntax.
+    # pyproject.toml may have booleans, and quotes would disable the shell's syntax.
     needs_shell = re.compile(r"[|&;<>]+|\$\{?\w+\}?")
     is_literal = not any(isinstance(e, bool) or needs_shell.fullmatch(str(e)) for e in value)
     if not (is_literal and are_words(value)):

@@ -13,7 +13,7 @@ from typing import Any
 import typer
 
 from harness.cli.commands import Command
-from harness.cli.file_kinds import kind_of_file, reject_compose_file
+from harness.cli.file_kinds import kind_of_file, reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import BY_NAME, as_given, setting_name
 from harness.configuration.overrides import SCHEDULE_FLAGS
@@ -68,7 +68,7 @@ def scenario_argument(context: typer.Context, value: str | None) -> str | None:
     """Apply a scenario file's settings below flags and the environment, above pyproject.toml."""
     if value is None or not is_scenario_file(value):
         return value and registered_spelling(value, SCENARIOS)
-    reject_compose_file(Path(value), expected="scenario file", advice=f"write --compose {value}")
+    reject_other_kind(Path(value), expected="scenario file", advice=f"write --compose {value}")
     file = read_scenario_file(Path(value))
     try:
         file.reject(_setting_validator(context))

@@ -2,7 +2,8 @@
 
 import difflib
 import re
-from collections.abc import Iterable, Iterator, Mapping
+import unicodedata
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
@@ -14,6 +15,9 @@ Place = tuple[str | int, ...]
 """The path of keys and list indexes to a value in a document."""
 _TAG = "tag:yaml.org,2002:"
 _CHANGED_NUMBER = re.compile(r"\d+\.\d+0|0\d+|.*:.*")
+_GUESSED = {f"{_TAG}{name}" for name in ("bool", "int", "float", "timestamp", "null", "value")}
+_PASTED_SPACE = re.compile(r"(?m)(?:^[ -]*|[:,{\[] *)([^\S\x00-\x7f]|\u200b)")
+"""A character that looks like one of the spaces in YAML's syntax."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,10 +43,13 @@ class YamlFile:
         return Mistake(line=line, column=column, message=message)
 
 
-def read_yaml(path: Path, *, what: str) -> YamlFile:
+def read_yaml(
+    path: Path, *, what: str, is_text: Callable[[str], bool] = lambda _: False
+) -> YamlFile:
     """Parse a file; raise UsageError if it is unreadable, not valid YAML or over a limit.
 
-    `what` names the kind of file in errors, such as "scenario file".
+    `what` names the kind of file in errors, such as "scenario file". Everything below a key that
+    `is_text` keeps the text that was typed.
     """
     import yaml
 
@@ -51,11 +58,19 @@ def read_yaml(path: Path, *, what: str) -> YamlFile:
     text = read_yaml_text(path, what=what)
     try:
         loader = yaml.SafeLoader(text)
-        root = loader.get_single_node()
+        loader.name = str(path)
+        try:
+            root = loader.get_single_node()
+        except yaml.YAMLError:
+            reject(path, _pasted_spaces(text))
+            raise
         nodes = list(_nodes(root))
+        for node in (each for each in nodes if each.id == "scalar" and not each.style):
+            reject(path, _pasted_spaces(text, node.start_mark.index, node.end_mark.index))
         reject(path, {mistake for node in nodes for mistake in _duplicate_keys(node)})
         for node in nodes:
             _keep_spelling(node)
+        _keep_texts(root, is_text)
         document = None if root is None else loader.construct_document(root)
         repr(document)  # fails for an integer that is too long to be printed
         marks = dict(_marks(root, ()))
@@ -88,10 +103,8 @@ def as_pairs(mapping: Mapping[Any, Any]) -> list[Any]:
 
     def pair(key: object, value: object) -> object:
         items = value if isinstance(value, list) else [value]
-        if not all(isinstance(item, (str, int, float)) for item in items):
-            return {key: value}
-        texts = (str(item).lower() if isinstance(item, bool) else str(item) for item in items)
-        return f"{key}={','.join(texts)}"
+        is_plain = all(isinstance(item, str) for item in items)
+        return f"{key}={','.join(items)}" if is_plain else {key: value}
 
     return [pair(key, value) for key, value in mapping.items()]
 
@@ -129,6 +142,25 @@ def _keep_spelling(node: Any) -> None:  # noqa: ANN401 (PyYAML's node)
     is_number = node.id == "scalar" and node.tag in (f"{_TAG}int", f"{_TAG}float")
     if is_number and _CHANGED_NUMBER.fullmatch(node.value):
         node.tag = f"{_TAG}str"
+
+
+def _keep_texts(node: Any, is_text: Callable[[str], bool]) -> None:  # noqa: ANN401 (PyYAML's node)
+    """YAML 1.1 would read NO as false, 0x1F as 31, and 2027-01-05 as a date."""
+    for key, value in node.value if node and node.id == "mapping" else ():
+        if key.id == "scalar" and is_text(key.value) and value.tag != f"{_TAG}null":
+            for each in _nodes(value):
+                if each.id == "scalar" and each.value and each.tag in _GUESSED:
+                    each.tag = f"{_TAG}str"
+        elif key.value in ("<<", "exclude"):
+            for each in value.value if value.id == "sequence" else [value]:
+                _keep_texts(each, is_text)
+
+
+def _pasted_spaces(text: str, start: int = 0, end: int | None = None) -> Iterator[Mistake]:
+    if match := _PASTED_SPACE.search(text[start:end]):
+        lines, name = text[: start + match.end()].split("\n"), unicodedata.name(match[1], "space")
+        message = f"Replace the {name.lower()} (U+{ord(match[1]):04X}) by an ordinary space."
+        yield Mistake(line=len(lines), column=len(lines[-1]), message=message)
 
 
 def _marks(node: Any, place: Place) -> Iterator[tuple[Place, tuple[int, int]]]:  # noqa: ANN401

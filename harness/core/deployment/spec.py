@@ -66,6 +66,11 @@ _COMBINED_CONTROLLERS = 3
 
 def require_kubernetes_names(target: str, agent_namespace: str) -> None:
     """Raise UsageError unless these are `NAMESPACE/NAME` and a namespace."""
+    if target.lower().endswith((".yaml", ".yml", ".json")):
+        raise UsageError(
+            f"--kubernetes {target} is a file: give the NAMESPACE/NAME of the running Kafka or "
+            "StatefulSet, as in its metadata."
+        )
     if not re.fullmatch(f"{_KUBERNETES_NAME}/{_KUBERNETES_NAME}", target):
         raise UsageError(
             f"--kubernetes {target!r} is not NAMESPACE/NAME, such as kafka/my-cluster."

@@ -128,3 +128,89 @@ def test_a_corrupt_file_gives_a_result_or_an_error(tmp_path, read, text):
             results.append(read(written(tmp_path, text[:at] + random.choice(junk) + rest)))
 
     assert 0 < len(results) < 200
+
+
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "NO",
+        "yes",
+        "On",
+        "True",
+        "null",
+        "~",
+        "2027-01-05",
+        "2027-01-05T10:00:00Z",
+        "0x1F",
+        "1_000",
+        "+5",
+        ".5",
+        "1.0e+3",
+        ".inf",
+        "007",
+    ],
+)
+def test_a_value_stays_as_it_was_typed(tmp_path, typed):
+    path = written(tmp_path, f"app-header:\n  a: {typed}\n  {typed}: b")
+
+    for flags in (flags_in(path), night_in(path).common):
+        assert flags["app_header"] == [f"a={typed}", f"{typed}=b"]
+
+
+def test_only_a_switch_is_read_as_on_or_off(tmp_path):
+    text = "<<: {app-input: no}\napp: true\nidempotence: no\napp-setup: [echo, yes]"
+
+    assert flags_in(written(tmp_path, text)) == {
+        "app_input": "no", "app": "true", "idempotence": "off", "app_setup": "echo,yes",
+    }  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("gap:\xa05s\nacks: all", r":1:5: Replace the no-break space"),
+        ("acks: all\napp-header:\n\u2003a: b", r":3:1: .*U\+2003"),
+        ("app-header: {a:\xa0b}", r":1:16: Replace the no-break space"),
+        ("acks: all\ngap:", r":2:1: gap has no value"),
+        ("acks: all\ngap: 5s: 1", r'in ".*file.yaml", line 2'),
+    ],
+)
+@pytest.mark.parametrize("read", [flags_in, night_in])
+def test_a_refusal_names_the_cause_and_its_line(tmp_path, read, text, message):
+    with pytest.raises(UsageError, match=message):
+        read(written(tmp_path, text))
+
+
+def test_a_no_break_space_may_be_part_of_a_value(tmp_path):
+    flags = flags_in(written(tmp_path, "app-header: {a: 5\xa0kg, b: 'Note:\xa0x'}"))
+
+    assert flags["app_header"] == ["a=5\xa0kg", "b=Note:\xa0x"]
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (KNOWN, "a file of known findings"),
+        ("---\n---\napiVersion: v1\nkind: Service\n---\nkind: Pod", "--kubernetes NAMESPACE/NAME"),
+    ],
+)
+@pytest.mark.parametrize("command", ["validate", "nightly"])
+def test_a_file_of_another_kind_is_recognised(tmp_path, invoke, command, text, message):
+    code, _, err = invoke(command, str(written(tmp_path, text)))
+
+    assert (code, message in err) == (2, True)
+
+
+def test_a_manifest_is_not_a_namespace_and_name(invoke):
+    code, _, err = invoke("init", "--kubernetes", "base/cluster.yml")
+
+    assert (code, "is a file" in err) == (2, True)
+
+
+@pytest.mark.parametrize("before", ["// x\n", "# x\n\n# y\n", "/* x\n*/ ", "```json\n", "```"])
+def test_a_json_template_may_not_begin_with_a_comment_or_fence(before):
+    app = {"app": "cat", "app_input": "in", "app_output": "out"}
+
+    with pytest.raises(UsageError, match="before its JSON"):
+        scenario_of({**app, "app_record": before + '{"id": "{id}"}'})
+    assert scenario_of({**app, "app_record": before + "id={id}"})
