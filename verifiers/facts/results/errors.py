@@ -15,6 +15,7 @@ _CONVERSION = re.compile(
     r"\[(CAST_INVALID_INPUT|CAST_OVERFLOW|CONVERSION_INVALID_INPUT|CANNOT_PARSE_TIME|INVALID_FORMAT"
     r"\.MISMATCH_INPUT|MALFORMED_RECORD_IN_PARSING|NUMERIC_VALUE_OUT_OF_RANGE|INVALID_VARIANT_CAST)"
 )
+_LONGEST = 200
 _LIMITS = {
     "StackOverflowError": "It is nested too deeply for Spark. Use fewer levels of brackets and "
     "subqueries, and IN in place of a long chain of OR.",
@@ -34,7 +35,13 @@ class QueryError(UsageError):
     def __init__(self, subject: str, error: Exception) -> None:
         text = str(error)
         limit = next((reason for name, reason in _LIMITS.items() if name in text), "")
-        self.reason = limit or re.sub(r"^\[[A-Z_.]+\] |SQLSTATE.*", "", first_line(error)).strip()
+        line = first_line(error)
+        if line.endswith(":"):
+            # The cause is on the next line.
+            line += " " + text.partition(line)[2].strip().partition("\n")[0][:_LONGEST]
+        self.reason = limit or re.sub(r"^\[[A-Z_.]+\] |SQLSTATE.*", "", line).strip()
+        if re.search(r"DATETIME_PATTERN|DateTimeFormatter", text):
+            self.reason += " Spark's patterns are Java's, such as 'yyyy-MM-dd HH:mm:ss'."
         super().__init__(f"{subject} fails: {self.reason}")
         column = re.search(_UNRESOLVED, text)
         self.subject, self.column = subject, column[1] if column else None

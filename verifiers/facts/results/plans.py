@@ -21,6 +21,12 @@ _WITHOUT_NAMES = (
 )  # fmt: skip
 """These read columns that the query does not name."""
 _CLOCK_LITERAL = re.compile(r"""(?i)\b(date|timestamp\w*)\s*['"](now|today|tomorrow|yesterday)""")
+_STATEMENT = re.compile(r"(?is)(?>\s|--[^\n]*)*(INSERT|CREATE|MERGE|UPSERT)\b.*\bSELECT\b")
+_OF_OTHER_DIALECTS = {
+    "latest_by_offset": "max_by(x, offset)", "earliest_by_offset": "min_by(x, offset)",
+    "split_index": "split_part, which counts from 1", "on": "max_by with GROUP BY for DISTINCT ON",
+    "json_value": "get_json_object", "extractjsonfield": "get_json_object",
+}  # fmt: skip
 _ORDERED = (
     "first", "first_value", "last", "last_value", "any_value", "collect_list", "collect_set",
     "array_agg", "listagg", "string_agg", "First", "Last", "AnyValue", "GlobalLimit",
@@ -77,11 +83,15 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
     Raises UsageError if it could do more than read the `known` tables, and Spark's ParseException
     if it is not a query.
     """
+    if statement := _STATEMENT.match(query):
+        raise UsageError(
+            f"{flag} is a query: give only the SELECT, without the {statement[1]} around it."
+        )
     parsed = spark._jsparkSession.sessionState().sqlParser().parseQuery(query)
     read, defined, columns, stars = set[str](), set[str](), set[str](), 0
     is_ordered = False
     for kind, node in _nodes(spark, parsed):
-        _check_permitted(flag, kind, node)
+        _check_permitted(spark, flag, kind, node)
         if kind == "UnresolvedRelation":
             read.add(node.multipartIdentifier().mkString("`.`").lower())
         elif kind == "SubqueryAlias":
@@ -107,7 +117,7 @@ def inspect_query(spark: SparkSession, flag: str, query: str, known: Collection[
     )
 
 
-def _check_permitted(flag: str, kind: str, node: Any) -> None:  # noqa: ANN401 (a Java object)
+def _check_permitted(spark: SparkSession, flag: str, kind: str, node: Any) -> None:  # noqa: ANN401 (a Java object)
     for clause in (clause for end, clause in _CLAUSES.items() if kind.endswith(end)):
         raise UsageError(f"{flag} may only read the run's tables, so it cannot use {clause}.")
     if kind == "UnresolvedFunction":
@@ -117,6 +127,12 @@ def _check_permitted(flag: str, kind: str, node: Any) -> None:  # noqa: ANN401 (
     else:
         return
     if name.lower() not in PERMITTED_FUNCTIONS:
+        if name.isidentifier() and name.isascii() and not spark.catalog.functionExists(f"`{name}`"):
+            other = _OF_OTHER_DIALECTS.get(name.lower())
+            raise UsageError(
+                f"{flag} calls {name}, which does not exist in Spark SQL: "
+                f"{f'use {other}' if other else 'see docs/reference/queries.md'}."
+            )
         raise UsageError(
             f"{flag} cannot use {name}. It may only call Spark's functions that give the same rows "
             "each time, and that read nothing but their arguments (docs/reference/queries.md)."
