@@ -20,7 +20,7 @@ from referencing.jsonschema import DRAFT7, specification_with
 from harness.app_records import avro
 from harness.app_records.registry import register_text
 from harness.app_records.schema import Schema, Source, Undecodable, limited_work, misfit, spend
-from harness.app_records.schema_files import files_near, parse_json
+from harness.app_records.schema_files import files_near, parse_json, read_schema
 from harness.app_records.templates import read_text
 from harness.core.errors import UsageError
 
@@ -145,7 +145,7 @@ class _Files:
     def _retrieve(self, uri: str) -> Resource[Any]:
         file = next(each for each in self._candidates(uri) if each.is_file()).resolve()
         if file not in self._documents:
-            self._documents[file] = parse_json(read_text(str(file), file.name))
+            self._documents[file] = parse_json(read_schema(file))
             name = posixpath.relpath(file, self._path.parent.resolve())
             self.imports[name] = self.imports[uri] = [json.dumps(self._documents[file])]
         return self._specification.create_resource(self._documents[file])

@@ -10,14 +10,13 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Protocol
 
-from harness.app_records.schema_files import parse_json
-from harness.app_records.templates import read_text
+from harness.app_records.schema_files import parse_json, read_schema
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.support.input_limits import MAX_SCHEMA_STEPS
 
 _MODULES = {
     ".avsc": "avro", ".avro": "avro", ".avdl": "avro", ".avpr": "avro", ".proto": "protobuf",
-    ".json": "json_schema",
+    ".json": "json_schema", ".yaml": "json_schema", ".yml": "json_schema",
 }  # fmt: skip
 _BY_SCHEMA_TYPE = {"AVRO": "avro", "PROTOBUF": "protobuf", "JSON": "json_schema"}
 _STEPS_PER_BYTE = 10
@@ -107,9 +106,10 @@ def load_schema(location: str) -> Schema:
     file, _, name = location.partition("#")
     if (module := _MODULES.get(Path(file).suffix.lower())) is None:
         raise UsageError(
-            f"The schema {file} must end in .avsc, .avdl, .avpr, .proto or, for JSON Schema, .json."
+            f"The schema {file} must end in .avsc, .avdl, .avpr, .proto or, for JSON Schema, .json "
+            "or .yaml."
         )
-    module, text = _unwrapped(module, read_text(file, f"The schema {file}"))
+    module, text = _unwrapped(module, read_schema(Path(file)))
     schema: Schema = schema_module(module).load(Path(file), text, name)
     return schema
 

@@ -8,9 +8,20 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
+from harness.app_records.templates import read_text
+
 _STRING_OR_COMMENT = re.compile(r'("(?>(?:\\.|[^"\\])*)")|//[^\n]*|/\*.*?\*/', re.DOTALL)
 _GENERATED = ("node_modules", "target", "build", "vendor", "venv")
 _MAX_FOLDERS = 10_000
+
+
+def read_schema(path: Path) -> str:
+    """Return the text of a schema, converting YAML to JSON, or raise UsageError."""
+    if path.suffix.lower() not in (".yaml", ".yml"):
+        return read_text(str(path), f"The schema {path}")
+    from harness.parsers.user_yaml import yaml_as_json
+
+    return yaml_as_json(path, what="schema")
 
 
 def parse_json(text: str) -> Any:  # noqa: ANN401 (JSON)

@@ -15,7 +15,7 @@ def kind_of_file(path: Path) -> FileKind:
     """Return a YAML file's kind. One that fits several kinds, or none, is a scenario file."""
     import yaml
 
-    from harness.provision.user_yaml import read_yaml_text
+    from harness.parsers.user_yaml import read_yaml_text
 
     try:
         # Nodes are enough, and Compose has tags that PyYAML cannot construct.

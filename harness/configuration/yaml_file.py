@@ -53,7 +53,7 @@ def read_yaml(
     """
     import yaml
 
-    from harness.provision.user_yaml import read_yaml_text
+    from harness.parsers.user_yaml import read_yaml_text
 
     text = read_yaml_text(path, what=what)
     try:

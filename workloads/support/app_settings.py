@@ -96,7 +96,9 @@ class AppSettings(Load):
     )
     app_header: Pairs = setting((), "A header of each input. Repeatable.", "NAME=TEMPLATE")
     app_schema: str | None = setting(
-        None, "Encode the JSON template by this .avsc, .proto or .json schema.", "FILE[#NAME]"
+        None,
+        "Encode the JSON template by this .avsc, .proto, .json or .yaml schema.",
+        "FILE[#NAME]",
     )
     app_registry: str | None = setting(
         None, "The schema registry: a URL, or a service of the --compose file.", "URL|NAME"

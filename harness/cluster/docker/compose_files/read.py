@@ -50,8 +50,8 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.secrets.passwords import is_secret_name, without_passwords
 from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.parsers.user_yaml import read_yaml_text
 from harness.provision.programs import last_error_line, run
-from harness.provision.user_yaml import read_yaml_text
 from harness.security.client_properties import summarize_client_properties
 
 _CONFIG_S = 60.0

@@ -246,3 +246,29 @@ def test_an_id_in_protobuf_bytes_is_not_taken_for_base64(load):
     }
     with pytest.raises(UsageError, match="needs base64 or an id"):
         encoded(schema, {"b": ["two words"]})
+
+
+def test_a_schema_in_yaml_has_the_values_of_json(load):
+    api = """
+    openapi: 3.1.0
+    components:
+      schemas:
+        Parcel:
+          properties:
+            country: {enum: [NO, 2027-01-05, 010, null]}
+            grams: {$ref: weight.yml}
+          additionalProperties: false
+    """
+    schema = load({"api.yaml": api, "weight.yml": "type: integer\nmaximum: 1e3"}, "Parcel")
+
+    for country in ("NO", "2027-01-05", "010", None):
+        assert encoded(schema, {"country": country, "grams": 1000})
+    for wrong in ({"country": False}, {"grams": 1001}, {"other": 1}):
+        with pytest.raises(UsageError, match="does not fit"):
+            encoded(schema, wrong)
+
+
+@pytest.mark.parametrize("text", ["a: [", "a: &a [*a]", "a: !!binary YQ==", "a: !!bool maybe"])
+def test_yaml_that_is_no_json_document_is_refused(load, text):
+    with pytest.raises(UsageError, match=r"The schema .*api\.yaml"):
+        load({"api.yaml": text})

@@ -1,6 +1,8 @@
 """Reading a user's YAML file within the input limits, before any of it is constructed."""
 
 import codecs
+import json
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +18,11 @@ from harness.core.support.input_limits import (
     MIB,
     read_limited,
 )
+
+_PLAIN = {
+    "null": "null|~|", "bool": "(?i)true|false", "int": r"-?(0|[1-9]\d*)",
+    "float": r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?", "merge": "<<",
+}  # fmt: skip
 
 
 @dataclass(slots=True)
@@ -46,6 +53,25 @@ def read_yaml_text(path: Path, *, what: str, max_value_chars: int = MAX_VALUE_CH
     if excess is not None:
         raise UsageError(f"The {what} {path} {excess}.")
     return text
+
+
+class _JsonLoader(yaml.SafeLoader):
+    """Reads only JSON's constants and numbers as such, as OpenAPI and AsyncAPI require."""
+
+    def resolve(self, kind: type, value: str, implicit: tuple[bool, bool]) -> str:
+        if kind is not yaml.ScalarNode or not implicit[0]:
+            return str(super().resolve(kind, value, implicit))  # type: ignore[no-untyped-call]
+        name = next((name for name in _PLAIN if re.fullmatch(_PLAIN[name], value)), "str")
+        return f"tag:yaml.org,2002:{name}"
+
+
+def yaml_as_json(path: Path, *, what: str) -> str:
+    """Return the document of a YAML file as JSON text, or raise UsageError."""
+    text = read_yaml_text(path, what=what, max_value_chars=MAX_SETTINGS_FILE_BYTES)
+    try:
+        return json.dumps(yaml.load(text, _JsonLoader))  # noqa: S506 (a SafeLoader)
+    except (yaml.YAMLError, ValueError, TypeError, LookupError, AttributeError) as error:
+        raise UsageError(f"The {what} {path} is not YAML: {error}") from error
 
 
 def _first_excess(events: Iterable[yaml.Event], max_value_chars: int) -> str | None:
