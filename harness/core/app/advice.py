@@ -93,7 +93,8 @@ class Advice:
 READ_COMMITTED = {
     "kafka-python": 'Pass isolation_level="read_committed".',
     "KafkaJS": "Leave readUncommitted off.",
-    "kafka-go": "Set the Reader's IsolationLevel to ReadCommitted.",
+    "kafka-go": "kafka-go returns aborted records even with ReadCommitted (its issue 1332): read "
+    "such topics with franz-go, sarama or confluent-kafka-go.",
     "sarama": "Set Consumer.IsolationLevel to ReadCommitted.",
     "franz-go": "Pass kgo.FetchIsolationLevel(kgo.ReadCommitted()).",
 }

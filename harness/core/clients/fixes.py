@@ -58,6 +58,8 @@ CLIENT_FIXES = (
         workaround="Check that its result names every partition that had records.",
     ),
 )  # fmt: skip
+_BINDING = re.compile(r"^\S+ \S*rdkafka-|^confluent-kafka-(go|dotnet) ")
+"""A binding reports librdkafka's version after its own, or has the same release numbers."""
 _REPORTS_ITSELF_SINCE = {"sarama": (1, 47)}
 """Earlier releases send the version of the program, or "dev" (IBM/sarama pull request 3415)."""
 
@@ -82,7 +84,8 @@ def upgrade_advice(anomaly: str, library: str, version: str) -> list[str]:
 def upgrade_advice_for_program(anomaly: str, libraries: Iterable[str]) -> list[str]:
     """Return the same for names with versions, as clients report them to a broker (KIP-511)."""
     lines = []
-    for name, _, version in (library.partition(" ") for library in libraries):
+    for library in libraries:
+        name, _, version = _BINDING.sub("librdkafka ", library).partition(" ")
         is_own = _release(version) >= _REPORTS_ITSELF_SINCE.get(name, ())
         lines += upgrade_advice(anomaly, name, version if is_own else "")
     return list(dict.fromkeys(lines))

@@ -5,7 +5,7 @@ import pytest
 from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.model import AppSpec
 from harness.core.app.traffic import AppProfile
-from harness.core.clients.fixes import CLIENT_FIXES, upgrade_advice
+from harness.core.clients.fixes import CLIENT_FIXES, upgrade_advice, upgrade_advice_for_program
 from verifiers.checks.checker import CHECKERS
 
 
@@ -61,3 +61,15 @@ def test_a_defect_that_no_release_has_fixed_gets_its_workaround():
 
 def test_each_fix_names_existing_anomalies():
     assert all(name in CHECKERS for fix in CLIENT_FIXES for name in fix.anomalies)
+
+
+@pytest.mark.parametrize(
+    ("library", "is_affected"),
+    [
+        ("confluent-kafka-python 2.3.0-rdkafka-2.2.0", True),
+        ("confluent-kafka-python 2.2.0-rdkafka-2.3.0", False),
+        ("confluent-kafka-go 2.2.0", True),
+    ],
+)
+def test_a_binding_has_the_defects_of_its_librdkafka(library, is_affected):
+    assert ("4433" in str(upgrade_advice_for_program("app-stuck", [library]))) == is_affected
