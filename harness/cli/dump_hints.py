@@ -5,7 +5,7 @@ Each command prints JSON, which has names and types, and tells null from empty t
 
 import re
 import shlex
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from harness.cli.scenario_file import FILL_IN
@@ -21,11 +21,24 @@ _SCROLL = (
     'printf "%s\\n" "$page" | sed "s/{._index.:/\\n&/g"; '
     'page=$(get "_search/scroll?scroll=30s&scroll_id=$(printf %s "$page" | cut -d\\" -f4)"); done'
 )
-# JSON_OBJECT needs the names of the columns.
+# JSON_OBJECT needs the names of the columns, and gives no usable JSON for bits and bytes.
+_MYSQL_VALUES = (
+    ("bit.*", "@+0"),
+    (
+        "binary(16)",
+        "LOWER(INSERT(INSERT(INSERT(INSERT(HEX(@),21,0,~),17,0,~),13,0,~),9,0,~))",
+    ),
+    (
+        r"[a-z]*\(binary\|blob\).*",
+        "IF(HEX(CONVERT(@ USING utf8mb4))=HEX(@),CONVERT(@ USING utf8mb4),HEX(@))",
+    ),
+    (".*", "@"),
+)
+"""By a pattern for a column's type, its value. @ is the column, and ~ a hyphen."""
 _MYSQL = (
     'set -e; sql() { {client} --default-character-set=utf8mb4 -NBre "$1"; }; table={name}; '
     'columns=$(sql "SHOW COLUMNS FROM $table"); '
-    r"""pairs=$(printf "%s\n" "$columns" | cut -f1 | sed "s/.*/\"&\",\`&\`/" | paste -sd, -); """
+    r"""pairs=$(printf "%s\n" "$columns" | cut -f1,2 | sed "{values}" | paste -sd, -); """
     'sql "SELECT JSON_OBJECT($pairs) FROM $table"'
 )
 # A key is one line, so that an id in its name counts once.
@@ -52,7 +65,8 @@ _TOOL = re.compile(
 class _Database:
     """Builds the commands. They refer to a password by its variable, and never have its value."""
 
-    def __init__(self, product: str, service: Service, *, uses_tls: bool) -> None:
+    def __init__(self, product: str, service: Service, *, uses_tls: bool, database: str) -> None:
+        self._database = database and shlex.quote(database)
         self._product, self._service, self._uses_tls = product, service, uses_tls
         self._variables: Mapping[str, str | None] = service.get("environment") or {}
 
@@ -61,6 +75,7 @@ class _Database:
         # Only the official image trusts local connections, and names the database after the user.
         password = self._password("POSTGRESQL_PASSWORD")
         database = self._value("POSTGRES(QL)?_(DB|DATABASE)", "postgres" if password else user)
+        database = self._database or database
         if "bitnami" in image_name(self._service):
             password = password or self._password("POSTGRES_PASSWORD")
         query = f"SELECT to_jsonb(t.*) FROM {FILL_IN} t"  # noqa: S608 (a suggestion)
@@ -74,15 +89,17 @@ class _Database:
             user = self._value("(MARIADB|MYSQL)_USER", FILL_IN)
         program = "mariadb" if "mariadb" in self._product else "mysql"
         client = f"{password and f'MYSQL_PWD={password} '}{program} -u {user}"
-        database = self._value("(MARIADB|MYSQL)_DATABASE", FILL_IN)
-        return _filled(_MYSQL, client=f"{client} -D {database}", name=FILL_IN)
+        database = self._database or self._value("(MARIADB|MYSQL)_DATABASE", FILL_IN)
+        script = ";".join(rf"s/^\(.*\)\t{kind}$/\"\1\",{value}/" for kind, value in _MYSQL_VALUES)
+        values = script.replace("@", r"\`\1\`").replace("~", r"\"-\"")
+        return _filled(_MYSQL, client=f"{client} -D {database}", name=FILL_IN, values=values)
 
     def mongo(self) -> str:
         login = ""
         if password := self._password("MONGO(DB)?(_INITDB)?_ROOT_PASSWORD"):
             user = self._value("MONGO(DB)?(_INITDB)?_ROOT_USER(NAME)?", "root")
             login = f" -u {user} -p {password} --authenticationDatabase admin"
-        database = self._value("MONGO(DB)?(_INITDB)?_DATABASE", FILL_IN)
+        database = self._database or self._value("MONGO(DB)?(_INITDB)?_DATABASE", FILL_IN)
         return f"mongoexport --quiet{login} --db {database} --collection {FILL_IN}"
 
     def redis(self) -> str:
@@ -91,6 +108,7 @@ class _Database:
         if not password and "--requirepass" in " ".join(settings):
             password = FILL_IN
         program = "valkey-cli" if "valkey" in self._product else "redis-cli"
+        program += f" -n {self._database}" if self._database.isdecimal() else ""
         # Lua's long brackets need no quoting in the shell.
         script = re.sub(r"'(\w+)'", r"[[\1]]", _REDIS)
         return (
@@ -100,10 +118,11 @@ class _Database:
     def clickhouse(self) -> str:
         user = self._value("CLICKHOUSE(_ADMIN)?_USER", "default")
         password = self._password("CLICKHOUSE(_ADMIN)?_PASSWORD")
-        table = f"{self._value('CLICKHOUSE_DB', 'default')}.{FILL_IN}"
+        table = f"{self._database or self._value('CLICKHOUSE_DB', 'default')}.{FILL_IN}"
         query = f"SELECT * FROM {table} FORMAT JSONEachRow"  # noqa: S608 (a suggestion)
+        # Without `final`, a ReplacingMergeTree has repeated rows until its parts are merged.
         return (
-            f"clickhouse-client --user {user}{password and f' --password {password}'} "
+            f"clickhouse-client --user {user}{password and f' --password {password}'} --final=1 "
             "--output_format_json_quote_64bit_integers=0 --output_format_json_quote_denormals=1 "
             f'-q "{query}"'
         )
@@ -139,7 +158,12 @@ _DUMPS: Mapping[str, Callable[[_Database], str]] = {
 
 
 def dump_command(
-    name: str, service: Service, *, uses_tls: bool = False, is_program: bool = False
+    name: str,
+    service: Service,
+    *,
+    uses_tls: bool = False,
+    is_program: bool = False,
+    database: str = "",
 ) -> str | None:
     """Return a command with FILL_IN for what the file does not show; None for other services.
 
@@ -152,10 +176,34 @@ def dump_command(
     )
     if build is None or _TOOL.search(product):
         return None
-    command = build(_Database(product, service, uses_tls=uses_tls))
+    command = build(_Database(product, service, uses_tls=uses_tls, database=database))
     if "$" in command or re.match(r"\w+=", command):
         command = shlex.join(["sh", "-c", command])
     return f"docker compose exec -T {name} {command}"
+
+
+def used_database(program: Service, hosts: Collection[str]) -> str:
+    """Return the database that the program's variables name on one of these hosts, or ""."""
+    variables = {name: text or "" for name, text in (program.get("environment") or {}).items()}
+    host = rf"(?:{'|'.join(map(re.escape, sorted(hosts)))})(?::\d+)?"
+    patterns = (
+        rf"(?<!http:)(?<!https:)//(?:[^/\s]*@)?{host}(?:,[\w.:,-]+)?/([\w-]+)",
+        rf"tcp\({host}\)/([\w-]+)",
+        rf"^(?=.*\b(?:host|server)={host}(?![\w.-])).*\b(?:dbname|database)=([\w-]+)",
+    )
+    for name, text in variables.items():
+        for match in filter(None, (re.search(each, text, re.IGNORECASE) for each in patterns)):
+            return match[1]
+        if name.endswith("HOST") and name != "HOST" and re.fullmatch(host, text, re.IGNORECASE):
+            siblings = (name[:-4] + end for end in ("DATABASE", "DB", "DBNAME", "DB_NAME", "NAME"))
+            if database := next(filter(None, map(variables.get, siblings)), ""):
+                return database
+    return ""
+
+
+def may_store(name: str, service: Service) -> bool:
+    """Return whether a service without a known dump may be a database."""
+    return not _TOOL.search(_product(name, service))
 
 
 def _filled(template: str, **values: str) -> str:

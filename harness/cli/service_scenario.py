@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 import yaml
 
 from harness.app_records.schema_files import files_below
-from harness.cli.dump_hints import dump_command
+from harness.cli.dump_hints import dump_command, may_store, used_database
 from harness.cli.scenario_file import FILL_IN
 from harness.cluster.docker.compose_files.app_service import AppService, instance_service
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
@@ -20,6 +20,7 @@ from harness.cluster.docker.compose_files.service_urls import is_registry, urls_
 from harness.cluster.docker.compose_files.services import (
     Service,
     Services,
+    host_names,
     is_own_address,
     services_at,
 )
@@ -53,7 +54,7 @@ def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str
         _line("app-service", name),
     ]
     if file.replaced:
-        lines.append(_line("brokers", 3, "replaces the file's Kafka, so that failover is tested"))
+        lines.append(_line("brokers", 3, "built-in brokers, so that failover is tested"))
     if undeclared:
         reason = f"{_GUESS} {name} names these, but not in depends_on"
         lines.append(_line("compose-service", undeclared, reason))
@@ -109,16 +110,31 @@ def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
         for url in map(urlsplit, urls_in(services[name]))
     ]
     others = {node.service for node in file.nodes} | {name}
+    awaited = services[name].get("depends_on") or {}
+    stores = {
+        other
+        for other in file.other_services.keys() - others
+        if "completed" not in awaited.get(other, {}).get("condition", "")
+        and may_store(other, services[other])
+    }
     for other in services:
         container = instance_service(name, 0) if other == name else other
         uses_tls = any(url.scheme == "https" and other in called for url, called in urls)
-        dump = dump_command(container, services[other], uses_tls=uses_tls, is_program=other == name)
+        dump = dump_command(
+            container, services[other], uses_tls=uses_tls, is_program=other == name,
+            database=used_database(services[name], host_names(other, services[other])),
+        )  # fmt: skip
         if dump:
             yield "# " + _line("app-dump", dump, f"{_GUESS} if it stores its results in {other}")
             if other == name:
                 yield "# " + _line("app-instances", 1, "that dump reads only one instance")
         if dump or is_registry(other, services[other]):
             others.add(other)
+        elif other in stores:
+            dump = f"docker compose exec -T {other} {FILL_IN}"
+            yield "# " + _line(
+                "app-dump", dump, f"{_GUESS} prints its results, if {other} has them"
+            )
     for address in dict.fromkeys(
         url.netloc
         for url, called in urls

@@ -127,6 +127,12 @@ def test_mariadb(tmp_path):
         with pytest.raises(UsageError, match="for display"):
             db.rows(f"{MARIADB} --table -e {SELECT}")
 
+        db.run(MARIADB, "DROP TABLE notes; CREATE TABLE notes (paid bit, id binary(16), raw blob)")
+        db.run(MARIADB, f"INSERT INTO notes VALUES (1, 0x{'f0' * 16}, 0xff00)")
+        assert db.rows(db.suggestion) == [
+            {"paid": 1, "id": str(uuid.UUID("f0" * 16)), "raw": "FF00"}
+        ]
+
 
 def test_redis(tmp_path):
     client = f"docker compose exec -T db redis-cli -e -a {shlex.quote(LOGIN)}"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.cli.dump_hints import dump_command
+from harness.cli.dump_hints import dump_command, used_database
 from harness.core.app.exec_targets import exec_targets
 from harness.core.secrets.commands import hide_passwords
 
@@ -68,3 +68,37 @@ def test_a_program_that_is_named_after_its_database_is_none(image, as_dependency
     commands = [dump_command("a", {"image": image}, is_program=each) for each in (False, True)]
 
     assert list(map(bool, commands)) == [as_dependency, as_program]
+
+
+@pytest.mark.parametrize(
+    ("variables", "database"),
+    [
+        ({"URL": "jdbc:mysql://db:3306/ledger?useSSL=false"}, "ledger"),
+        ({"CACHE": "redis://cache/3", "URL": "mongodb://u:p@db,db2:1/ledger"}, "ledger"),
+        ({"DSN": "u:p@tcp(db:3306)/ledger"}, "ledger"),
+        ({"DSN": "Database=ledger;Host=db;Username=u"}, "ledger"),
+        ({"PGHOST": "db", "PGDATABASE": "ledger"}, "ledger"),
+        ({"DB_HOST": "db2", "DB_NAME": "other", "URL": "postgres://db2/other"}, ""),
+        ({"HOST": "db", "NAME": "billing", "URL": "http://db:8123/ping"}, ""),
+    ],
+)
+def test_the_database_is_the_one_that_the_program_names(variables, database):
+    assert used_database({"environment": variables}, {"db"}) == database
+
+
+@pytest.mark.parametrize(
+    ("image", "part"),
+    [
+        ("postgres", "-d 7"),
+        ("mysql", "-D 7"),
+        ("mongo", "--db 7"),
+        ("redis", "-n 7"),
+        ("clickhouse", "FROM 7."),
+    ],
+)
+def test_a_dump_reads_that_database(image, part):
+    assert part in dump_command("db", {"image": image}, database="7")
+
+
+def test_clickhouse_is_read_as_after_its_merges():
+    assert "--final=1" in dump_command("db", {"image": "clickhouse"})

@@ -204,3 +204,17 @@ def test_init_suggests_a_dump_only_for_a_database(service, part):
     command = dump_command("db", service)
 
     assert (part in command and hide_passwords(command) == command) if part else command is None
+
+
+def test_init_offers_a_dump_of_each_store_that_the_program_needs(tmp_path):
+    services = {"graph": {"image": "neo4j"}, "db": {"image": "postgres"}, "seed": {"image": "s"}}
+    awaited = {name: {"condition": "service_started"} for name in services}
+    awaited["seed"] = {"condition": "service_completed_successfully"}
+    variables = {"URL": "postgres://db/ledger"}
+    path = write(tmp_path, KAFKA | services, depends_on=awaited, environment=variables)
+
+    text = service_scenario([path], "app", tmp_path / "s.yaml")
+
+    assert "# app-dump: docker compose exec -T graph FILL_IN" in text
+    assert "-d ledger" in text
+    assert text.count("app-dump") == 2
