@@ -177,7 +177,7 @@ def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
         ("SELECT key FROM out", "--app-expect must read orders"),
         ("SELECT whom FROM orders", "Did you mean one of the following? [`who`"),
         ("SELECT nosuch(n) FROM orders", "nosuch, which does not exist"),
-        ("SELECT Earliest_By_Offset(n) FROM orders", "use min_by(x, offset)"),
+        ("SELECT Earliest_By_Offset(n) FROM orders", "use min_by(x, _offset)"),
         ("SELECT DISTINCT ON (who) who FROM orders", "for DISTINCT ON"),
         ("-- job\ninsert into out SELECT n FROM orders", "give only the SELECT"),
         ("CREATE TABLE t AS SELECT n FROM orders", "give only the SELECT"),

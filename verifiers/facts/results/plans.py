@@ -23,7 +23,7 @@ _WITHOUT_NAMES = (
 _CLOCK_LITERAL = re.compile(r"""(?i)\b(date|timestamp\w*)\s*['"](now|today|tomorrow|yesterday)""")
 _STATEMENT = re.compile(r"(?is)(?>\s|--[^\n]*)*(INSERT|CREATE|MERGE|UPSERT)\b.*\bSELECT\b")
 _OF_OTHER_DIALECTS = {
-    "latest_by_offset": "max_by(x, offset)", "earliest_by_offset": "min_by(x, offset)",
+    "latest_by_offset": "max_by(x, _offset)", "earliest_by_offset": "min_by(x, _offset)",
     "split_index": "split_part, which counts from 1", "on": "max_by with GROUP BY for DISTINCT ON",
     "json_value": "get_json_object", "extractjsonfield": "get_json_object",
 }  # fmt: skip
