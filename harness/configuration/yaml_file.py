@@ -102,7 +102,7 @@ def as_pairs(mapping: Mapping[Any, Any]) -> list[Any]:
     """
 
     def pair(key: object, value: object) -> object:
-        items = value if isinstance(value, list) else [value]
+        items: list[Any] = value if isinstance(value, list) else [value]
         is_plain = all(isinstance(item, str) for item in items)
         return f"{key}={','.join(items)}" if is_plain else {key: value}
 
