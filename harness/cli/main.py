@@ -413,6 +413,7 @@ app.command(
 def main() -> NoReturn:
     """Run the command line and map errors to exit codes. With --json, an error is a document."""
     args = with_flag_spellings(sys.argv[1:])
+    was_interrupted.clear()
     try:
         if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             signal.signal(signal.SIGINT, interrupt)

@@ -210,6 +210,7 @@ class AppSettings(Load):
         for name in (*self.output_topics, *self.input_topics):
             if not _TOPIC.fullmatch(name):
                 raise UsageError(f"{name!r} is not a name that a run can give to a topic.")
+        _addresses(self.app_may_reach)
         for name, value in self._plain_values().items():
             object.__setattr__(self, name, value)
         if self.app_input or self.app_feed:
@@ -347,7 +348,7 @@ class AppSettings(Load):
             commands={flag: text for flag, text in commands.items() if text},
             feed_url=self.feed_url,
             endpoint_response=self.app_endpoint_response or "{}",
-            may_reach=tuple(map(_host_and_port, _names(self.app_may_reach))),
+            may_reach=_addresses(self.app_may_reach),
         )
 
     def _endpoint_address(self, given: str) -> str:
@@ -470,11 +471,12 @@ def _names(given: Names) -> tuple[str, ...]:
     return tuple(dict.fromkeys(filter(None, names)))
 
 
-def _host_and_port(text: str) -> tuple[str, int]:
-    host, _, port = text.rpartition(":")
-    if not host or "/" in host or not re.fullmatch("[0-9]{1,5}", port) or int(port) >= 1 << 16:
-        raise UsageError(f"--app-may-reach takes HOST:PORT, such as kafka-2:9092, and not {text}.")
-    return host.strip("[]"), int(port)
+def _addresses(given: Names) -> tuple[tuple[str, int], ...]:
+    parts = [text.rpartition(":")[::2] for text in _names(given)]
+    for host, port in parts:
+        if not host or "/" in host or not re.fullmatch("[0-9]{1,5}", port) or int(port) >= 1 << 16:
+            raise UsageError("--app-may-reach takes HOST:PORT, such as kafka-2:9092.")
+    return tuple((host.strip("[]"), int(port)) for host, port in parts)
 
 
 def _is_address(text: str) -> bool:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from datetime import datetime
 
 import docker.errors
 from docker.models.containers import Container
@@ -64,6 +65,13 @@ class RunContainer:
     def log(self, *, lines: int | None = None) -> bytes:
         with self._doing("read the log of"):
             return self._container.logs(tail=lines or "all")
+
+    def log_since_start(self, *, lines: int) -> bytes:
+        """Return the last lines that it has printed since it was last started."""
+        with self._doing("read the log of"):
+            self._container.reload()
+            started = datetime.fromisoformat(self._container.attrs["State"]["StartedAt"])
+            return self._container.logs(tail=lines, since=started.timestamp())
 
     @contextmanager
     def _doing(self, action: str) -> Iterator[None]:

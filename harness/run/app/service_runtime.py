@@ -17,6 +17,7 @@ from harness.operations.heal_guard import HealGuard
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.run.app.command_runtime import log_file
 
+_OUTPUT_LINES = 2_000
 _EMPTY_STATE = "find /state -mindepth 1 -delete -print | wc -l && chmod 777 /state"
 """The image may run as any user, so every user must be able to write to the directory."""
 
@@ -31,24 +32,22 @@ class ServiceRuntime:
         self._guard = HealGuard(services.removal_command(self._names), {}, limit_s=2 * MAX_RUN_S)
         self._project.create_services(self._names)
         self._containers = [services.container(name) for name in self._names]
-        self._logged_before: dict[int, int] = {}
-        """The size of the log at the latest start, for each instance that has been started."""
+        self._started: set[int] = set()
         for number in range(len(self._names)):
             self.wipe(number)
 
     def start(self, number: int) -> None:
-        if not self._logged_before:
+        if not self._started:
             # Compose awaits its conditions on the services that started with the cluster.
             self._project.start_service(self._names[number])
-        is_restart = number in self._logged_before
-        self._logged_before[number] = len(self._containers[number].log()) if is_restart else 0
+        self._started.add(number)
         self._containers[number].start()
 
     def exit_code(self, number: int) -> int | None:
         return self._containers[number].exit_code()
 
     def last_output(self, number: int) -> bytes:
-        output = self._containers[number].log()[self._logged_before[number] :]
+        output = self._containers[number].log_since_start(lines=_OUTPUT_LINES)
         return MASKS.apply_to_bytes(output[-OUTPUT_BYTES:])
 
     def is_first_process(self, number: int) -> bool:
@@ -88,7 +87,7 @@ class ServiceRuntime:
         return int(self._project.run_on_volume(volume, "/state", _EMPTY_STATE))
 
     def close(self) -> None:
-        for number in self._logged_before:
+        for number in self._started:
             self.signal(number, "SIGKILL")
             log = MASKS.apply_to_bytes(self._containers[number].log())
             log_file(self._folder, number).write_bytes(log)

@@ -66,6 +66,7 @@ class Startup:
         app.follow_reads()
         for number in range(spec.instances):
             app.instances.start(number)
+        app.around.start_followers()
         if self.setup.feed_url and app.around.is_program(self.setup.feed_url):
             # The program itself confirms each input.
             self._require_from_now()

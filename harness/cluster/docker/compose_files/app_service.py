@@ -20,6 +20,7 @@ from harness.core.support.progress import Say
 INSTANCE_LABEL = "kafka-chaos.app-instance"
 DEPENDENCY_LABEL = "kafka-chaos.dependency"
 
+_LOG_LIMITS = {"max-size": "16m", "max-file": "2"}
 _STATE_DIR = "/var/lib/kafka-chaos-app"
 
 
@@ -96,6 +97,7 @@ def add_instances(
         own, instance = instance_service(name, number), copy.deepcopy(service)
         instance["container_name"] = container_name(document["name"], own)
         instance["restart"] = "no"
+        instance["logging"] = {"driver": "json-file", "options": dict(_LOG_LIMITS)}
         document["volumes"][state_volume(own)] = {"labels": dict(service["labels"])}
         instance["labels"][INSTANCE_LABEL] = str(number)
         given = instance.get("environment") or {}

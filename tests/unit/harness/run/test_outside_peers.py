@@ -135,9 +135,9 @@ def test_the_proxy_of_a_registry_passes_on_only_what_reads(
     url = f"http://user:example@127.0.0.1:{registry.server_port}/api/"
     with closing(RegistryProxy(url)) as proxy:
         body = None if method == "GET" else b"{}"
-        request = Request(proxy.url + path, body, {"Authorization": "own"}, method=method)
+        request = Request(proxy.url + path, body, {"Authorization": "own"}, method=method)  # noqa: S310
         try:
-            response = urlopen(request)
+            response = urlopen(request)  # noqa: S310
         except HTTPError as error:
             response = error
         with response:
