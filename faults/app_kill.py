@@ -201,8 +201,11 @@ def _hold_writes(cluster: Cluster, limit_s: float) -> dict[str, object]:
         return {}
     begin_s, hold_s = time.monotonic(), longer_than_commit_s(app.commit_s)
     app.hold_inputs()
+    # The program may commit after a number of records, and not after a time.
+    app.keep_pace(is_on=True)
     with waiting_for("a commit interval while the writes are held back", timeout_s=hold_s):
         pause(hold_s, app.stop)
+    app.keep_pace(is_on=False)
     return {"delayed": True, "held_s": math.ceil(10 * (time.monotonic() - begin_s)) / 10}
 
 

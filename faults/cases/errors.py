@@ -51,8 +51,9 @@ def _sent(attempt: Attempt) -> int:
 
 
 def _has_had_turn(attempt: Attempt) -> bool:
-    is_of_api = attempt.part != ALL_REQUESTS
-    return bool(attempt.hits()) or (is_of_api and _sent(attempt) >= _SPARED_REQUESTS)
+    # Some errors of an idempotent producer fit only after several batches of one partition.
+    may_be_spared = attempt.part not in (ALL_REQUESTS, "Produce")
+    return bool(attempt.hits()) or (may_be_spared and _sent(attempt) >= _SPARED_REQUESTS)
 
 
 def _is_quiet(attempt: Attempt) -> bool:

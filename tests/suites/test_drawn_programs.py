@@ -57,6 +57,7 @@ def exit_code_of(switches, store):
     return run.returncode
 
 
+@pytest.mark.timeout(5400)
 def test_a_program_is_invalid_if_it_has_a_bug_and_otherwise_valid(tmp_path):
     # The longest runs begin first.
     seeds = sorted(map(int, SEEDS.split(",")), key=lambda seed: -draw(seed).commit_s)

@@ -71,6 +71,9 @@ class Relay:
     def addresses(self):
         return []
 
+    def peers(self):
+        return ()
+
     def save_stacks(self, *_):
         pass
 

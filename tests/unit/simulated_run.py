@@ -239,7 +239,10 @@ class SimulatedRun:
 
         admin = Mock(group_offsets=lambda *_, **__: dict(relay.committed), high_watermarks=ends)
         admin.addresses = dict
-        around = Fake(runtime=relay, endpoint=None, variables={}, used_services=list)
+        around = Fake(
+            runtime=relay, endpoint=None, variables={}, used_services=list, own_servers=list,
+            read_only_registry=None, start_followers=list,
+        )  # fmt: skip
         others = Fake(
             pending=lambda *_: (),
             unreplicated=lambda: Unreplicated(time_ns=0, topics=(), replaced=()),

@@ -30,9 +30,7 @@ def _checked(case: AppCase, run: RunInput) -> AppCase:
             if fault.id in observed
         ],
         commit_s=run.app.measured and run.app.measured.commit_s,
-        uses_offsets=uses_offsets(
-            run.app.spec, run.app.profile, has_committed=bool(run.app.commits)
-        ),
+        uses_offsets=uses_offsets(run.app.profile, has_committed=bool(run.app.commits)),
     )
     lacks = [each for part in case.parts or [""] for each in lacking(case.need, evidence, part)]
     return replace(case, outcome="not reached", reason=lacks[0]) if lacks else case

@@ -327,6 +327,9 @@ class Application(Protocol):
         A later input of the same key could overwrite an output that the fault has lost.
         """
 
+    def keep_pace(self, *, is_on: bool) -> None:
+        """Send inputs at the program's usual pace although it is behind, or stop doing so."""
+
     def acknowledged_inputs(self) -> int: ...
 
     def write_markers(self) -> int:

@@ -7,7 +7,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from harness.core.app.model import FEED, AppSpec
 from harness.core.app.traffic import AppProfile
 from harness.core.hit import HITS, UNREACHED
 
@@ -63,9 +62,9 @@ def lacking(need: Need | None, evidence: CaseEvidence, part: str = "") -> list[s
     return [] if "" in reasons else reasons[-1:] or ["it was not attempted"]
 
 
-def uses_offsets(spec: AppSpec, profile: AppProfile, *, has_committed: bool) -> bool:
+def uses_offsets(profile: AppProfile, *, has_committed: bool) -> bool:
     """A program that keeps its offsets elsewhere has no need to fetch those of its group."""
-    return has_committed or (spec.input != FEED and "OffsetFetch" in profile.apis)
+    return has_committed or "OffsetFetch" in profile.apis
 
 
 def why_no_interval(evidence: CaseEvidence) -> str:

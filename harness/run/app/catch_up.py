@@ -101,7 +101,8 @@ class CatchUp:
         context.report_counts()
         ledger.refresh()
         is_near_key = ledger.awaits_key(self._due_ns, _SILENCE_S)
-        if now_ns - ledger.progress_ns > _SILENCE_S * 1e9 and not is_near_key:
+        silence_s = self._throttle.patience_s(_SILENCE_S)
+        if now_ns - ledger.progress_ns > silence_s * 1e9 and not is_near_key:
             self._throttle.lift()
         # Time at the low rate does not count against the program.
         since_ns = max(ledger.progress_ns, self._throttle.full_since_ns or now_ns)
@@ -113,7 +114,7 @@ class CatchUp:
             # A loss from early in the run has been waiting while the program worked.
             latest_ns = max([ledger.late_ns, *ledger.overtaken(self._due_ns)])
             self._still_s = max(self._still_s, self._throttle.healthy_s(latest_ns))
-        if self._still_s < self._spec.stuck_after_s:
+        if self._still_s < self._throttle.patience_s(self._spec.stuck_after_s):
             return None
         if ledger.awaits_key(self._due_ns, self._spec.stuck_after_s):
             return None

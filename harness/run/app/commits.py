@@ -107,20 +107,21 @@ class CommitWatch:
         self._access, self._spec, self._record = access, spec, record
         self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
         self._offsets: dict[tuple[str, str], dict[int, int]] = {}
-        self._listed_s = 0.0
+        self._listed_s, self._counted = 0.0, 0
         self._fetches: deque[int | None] = deque([None], maxlen=2)
         self._others: set[str] = set()
         with suppress(KafkaChaosError):
             self._others = set(group_ids(access))
 
-    def sample(self, count_fetches: Callable[[], int | None]) -> None:
+    def sample(self, count_requests: Callable[[str], int | None]) -> None:
         """Journal the offsets that have changed. A broker that does not respond is skipped.
 
-        `count_fetches` returns the number of the program's OffsetFetch requests, if it is known.
+        `count_requests` returns the number of the program's requests of an API, if it is known.
         """
         if not self._offsets or time.monotonic() > self._listed_s + _LIST_EVERY_S:
             self.list_groups()
         if self._spec.input == FEED:
+            self._count_commits(count_requests)
             return
         began_s, is_complete = time.monotonic(), len(self.groups) <= MAX_GROUPS
         changed = list[tuple[Place, int]]()
@@ -137,13 +138,22 @@ class CommitWatch:
                 changed += [((topic, n), now_ns) for n, _ in offsets.items() - before.items()]
         self._complete_s = began_s if is_complete else self._complete_s
         # The older count is from before the previous sample, which lacked these commits.
-        fetches = self._fetches[0], count_fetches()
+        fetches = self._fetches[0], count_requests("OffsetFetch")
         for place, time_ns in changed:
             self.rhythm.note(place, time_ns, fetches)
         self._fetches += [fetches[1]] if is_complete else []
         if len(self.groups) > MAX_GROUPS:
             # The commits of the newer groups are not seen.
             self.rhythm.forget()
+
+    def _count_commits(self, count_requests: Callable[[str], int | None]) -> None:
+        """The topics behind a feed are not known, so one commit of each instance makes a round."""
+        commits = sum(count_requests(api) or 0 for api in ("OffsetCommit", "TxnOffsetCommit"))
+        fetches = self._fetches[0], count_requests("OffsetFetch")
+        if commits >= self._counted + self._spec.instances:
+            self._counted = commits
+            self.rhythm.note((FEED, -1), time.monotonic_ns(), fetches)
+        self._fetches.append(fetches[1])
 
     def is_current(self) -> bool:
         """Return whether the offsets of every group have just been read."""

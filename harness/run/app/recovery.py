@@ -193,11 +193,12 @@ class Recovery:
     def _wait(self, wait: _Wait, limit_s: float = math.inf) -> bool:
         """Wait while the program makes progress, with one restart; return whether it recovered."""
         spec, end_s = self.app.spec, time.monotonic() + limit_s
-        still_s = max(spec.liveness_s or spec.stuck_after_s, self.app.startup_s)
+        least_s = self.throttle.patience_s(self.app.startup_s)
+        still_s = max(spec.liveness_s or spec.stuck_after_s, least_s)
         step, ends = self._follow(wait, still_s, end_s)
         if step == "confirm":
             self.restart(still_s, ends, after_ns=self._commits_after_ns(wait))
-            step, _ = self._follow(wait, max(spec.stuck_after_s, self.app.startup_s), end_s)
+            step, _ = self._follow(wait, max(spec.stuck_after_s, least_s), end_s)
         if step == "done":
             self._recovered_s = time.monotonic()
         return step == "done"

@@ -174,7 +174,7 @@ class AppSession:
 
     def uses_offsets(self) -> bool:
         has_committed = bool(self.commits.committing)
-        return needs.uses_offsets(self.spec, self.traffic().profile, has_committed=has_committed)
+        return needs.uses_offsets(self.traffic().profile, has_committed=has_committed)
 
     def have_joined(self) -> bool:
         """Return whether every instance has had the time to join its group."""
@@ -241,6 +241,9 @@ class AppSession:
     def hold_inputs(self) -> None:
         self.matching.hold_inputs()
 
+    def keep_pace(self, *, is_on: bool) -> None:
+        self.throttle.keep_pace(is_on=is_on)
+
     def acknowledged_inputs(self) -> int:
         self.ledger.refresh()
         return self.ledger.acknowledged
@@ -275,11 +278,11 @@ class AppSession:
         self.record(AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting))
 
     def _sample_commits(self) -> None:
-        def count_fetches() -> int | None:
+        def count_requests(api: str) -> int | None:
             traffic = self.watch.sample()
-            return None if traffic.profile.unseen else traffic.requests.get("OffsetFetch", 0)
+            return None if traffic.profile.unseen else traffic.requests.get(api, 0)
 
-        self.commits.sample(count_fetches)
+        self.commits.sample(count_requests)
 
     def _has_silent_instance(self) -> bool:
         runtime, connections = self.around.runtime, self.connections

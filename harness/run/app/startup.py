@@ -52,7 +52,8 @@ class Startup:
         self.launch()
         self.begin_inputs()
         control = self.baseline(is_hit=is_hit)
-        self.app.commits.rhythm.calm_from_ns = math.inf
+        if not control.sentence:
+            self.measure()
         return control
 
     def launch(self) -> None:
@@ -132,13 +133,14 @@ class Startup:
         """
         app, rhythm, begin_ns = self.app, self.app.commits.rhythm, time.monotonic_ns()
         before, calm = app.traffic(), self._calm or app.traffic()
-        may_commit = app.uses_offsets() or bool(before.profile.unseen and before.profile.groups)
+        is_unseen = before.profile.unseen and before.profile.groups and app.spec.input != FEED
+        may_commit = app.uses_offsets() or bool(is_unseen)
         # A transactional listener may send OffsetCommit only when it gets a partition.
         sends_both = {"OffsetCommit", "TxnOffsetCommit"} <= set(before.requests)
         limit_s = max(_RAREST_COMMIT_S, app.spec.stuck_after_s)
 
         def is_known() -> bool:
-            if rhythm.interval_s or not may_commit or app.spec.input == FEED:
+            if rhythm.interval_s or not may_commit:
                 return True
             is_late = time.monotonic_ns() > max(begin_ns, rhythm.latest_ns) + limit_s * 1e9
             return is_late or not app.recovery.catch_up()
@@ -154,6 +156,7 @@ class Startup:
             api for api in after if after[api] > earlier.get(api, 0) or api.endswith("Heartbeat")
         )
         rhythm.calm_from_ns = math.inf
+        app.throttle.end_calm()
         app.measured_commit_s = app.commit_s
         app.record(AppMeasured(time_ns=time.monotonic_ns(), commit_s=app.measured_commit_s))
         if (app.commit_s or 0) > _AUTO_COMMIT_S:
@@ -203,6 +206,7 @@ class Startup:
         app.commits.list_groups()
         app.members.begin_baseline(app.commits.groups[:MAX_GROUPS])
         self._calm, app.commits.rhythm.calm_from_ns = app.traffic(), time.monotonic_ns()
+        app.throttle.begin_calm()
         control = app.matching.baseline()
         for doubt in filter(None, (each.counts.get("doubt") for each in app.clients.observers)):
             raise UsageError(doubt)

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
+from itertools import pairwise
 
 from harness.core.app.event_clock import EventClock
 from harness.core.app.model import AppSpec
@@ -24,6 +25,8 @@ _BURST_S = 2.0
 _LOW, _HIGH, _LIFTED = 0.25, 4.0, 10.0
 """The rates as multiples of the highest speed so far. The high one shows if it can go faster."""
 _LOWEST_PER_S = 1.0
+_TRIAL_S, _SHRUNK = 10.0, 0.8
+"""The low rate is halved unless the backlog shrinks to this share in this time."""
 _NEW_OBSERVER_S = 10.0
 _NOTICEABLE = 0.2
 """The producers are told of a change of at least this share."""
@@ -35,6 +38,7 @@ class Throttle:
     Attributes:
         full_since_ns: since when they have sent at the high rate; None while they do not.
         clock: the latest event time to which they were told to jump.
+        longest_gap_s: the longest time between two arrivals before the faults.
     """
 
     def __init__(self, spec: AppSpec, ledger: Ledger) -> None:
@@ -47,6 +51,10 @@ class Throttle:
         self._batch, self._measures_from_s = 0, 0.0
         self._arrivals = deque[tuple[float, int]]()
         self._is_ready = self._is_lifted = self._is_paused = self._is_behind = False
+        self._low_share, self._trial = 1.0, (-math.inf, math.inf)
+        self._calm: list[tuple[float, int]] | None = None
+        self._calm_per_s = self.longest_gap_s = 0.0
+        self._keeps_pace = False
         self._healthy_seconds: list[int] = []
         self._lock = threading.Lock()
 
@@ -66,6 +74,22 @@ class Throttle:
     def follow_backlog(self) -> None:
         """From now on, send at the high rate unless the program is far behind."""
         self._is_ready, self._is_lifted = True, False
+
+    def begin_calm(self) -> None:
+        self._calm = []
+
+    def end_calm(self) -> None:
+        """Take the program's usual pace from the arrivals since `begin_calm`."""
+        calm, self._calm = self._calm or [], None
+        self.longest_gap_s = max((b[0] - a[0] for a, b in pairwise(calm)), default=0.0)
+        if self.longest_gap_s:
+            self._calm_per_s = (calm[-1][1] - calm[0][1]) / (calm[-1][0] - calm[0][0])
+
+    def keep_pace(self, *, is_on: bool) -> None:
+        """Send at least at the program's usual pace, or follow the backlog again."""
+        with self._lock:
+            self._keeps_pace = is_on
+            self._order()
 
     def lift(self) -> None:
         """From now on, ignore the backlog: a silent program may be waiting for a full batch."""
@@ -91,7 +115,10 @@ class Throttle:
     def adjust(self) -> None:
         """Call this after each refresh of the ledger."""
         now_s, arrivals = time.monotonic(), self._arrivals
+        has_arrived = bool(arrivals) and self._ledger.arrived > arrivals[-1][1]
         arrivals.append((now_s, self._ledger.arrived))
+        if has_arrived and (calm := self._calm) is not None:
+            calm.append(arrivals[-1])
         while len(arrivals) > 2 and arrivals[0][0] < now_s - _BURST_S:
             arrivals.popleft()
         if now_s > self._measures_from_s:
@@ -102,8 +129,19 @@ class Throttle:
         # Every instance, and one that joins, may be filling a batch as large as the largest so far.
         limit = max(_BACKLOG_S * self._at(1), (self._spec.instances + 1) * self._batch)
         with self._lock:
-            self._is_behind = self._ledger.backlog() > (limit / 2 if self._is_behind else limit)
+            backlog = self._ledger.backlog()
+            self._is_behind = backlog > (limit / 2 if self._is_behind else limit)
+            if not self._is_behind:
+                self._low_share, self._trial = 1.0, (-math.inf, math.inf)
+            elif has_arrived and now_s >= self._trial[0] + _TRIAL_S:
+                # A program that writes in bursts is far slower than they suggest.
+                self._low_share /= 2 if backlog > _SHRUNK * self._trial[1] else 1
+                self._trial = now_s, backlog
             self._order()
+
+    def patience_s(self, limit_s: float) -> float:
+        """Extend a limit of silence for a program that writes rarely, such as at checkpoints."""
+        return max(limit_s, 2 * self.longest_gap_s)
 
     def healthy_s(self, since_ns: int) -> int:
         """Return for how long the program has kept up with the high rate in every partition."""
@@ -122,7 +160,8 @@ class Throttle:
             rate, is_high = self._at(_LIFTED if self._is_lifted else _HIGH), True
         else:
             rate = min(self._first_per_s, self._at(_LOW) if self._is_behind else math.inf)
-            is_high = False
+            rate = max(min(rate, _LOWEST_PER_S), rate * self._low_share)
+            rate, is_high = max(rate, self._calm_per_s * self._keeps_pace), False
         self.full_since_ns = (self.full_since_ns or time.monotonic_ns()) if is_high else None
         before = self._rate_per_s
         is_near = rate and before and math.isclose(rate, before, rel_tol=_NOTICEABLE)

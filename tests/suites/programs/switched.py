@@ -52,7 +52,7 @@ class Member:
 
 class Relay:
     def __init__(self):
-        self.producer = Producer(CLUSTER | {"acks": "all", "linger.ms": 0})
+        self.producer = new_producer()
         self.written, self.commits = set(), BUG != "auto-commit"
 
     def run(self):
@@ -88,11 +88,16 @@ class Relay:
                 )  # fmt: skip
         self.producer.flush()
         if failed and BUG == "stops-committing":
-            self.commits = False
+            # The old producer would refuse the topic until its metadata is refreshed.
+            self.commits, self.producer = False, new_producer()
             time.sleep(0.5)
             self.write(records)
         elif any(not is_ignored(error) for error in failed):
             raise KafkaException(failed[0])
+
+
+def new_producer():
+    return Producer(CLUSTER | {"acks": "all", "linger.ms": 0})
 
 
 def is_ignored(error):

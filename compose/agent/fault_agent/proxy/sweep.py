@@ -18,6 +18,8 @@ from fault_agent.proxy.messages import Message, has_error
 
 _LEAVE_GROUP, _API_VERSIONS = 13, 18
 _CLASSIC_KEYS = (11, 12, 14)
+_CLASSIC_MEMBER = re.compile(rb"-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
+"""The classic protocol's member id is the client's id and a UUID. It shows before any heartbeat."""
 _DATA_KEYS = (PRODUCE, 1, 78)
 _NOT_ENOUGH_REPLICAS = 19
 _BATCH = struct.Struct(">16xb26xqhii")
@@ -118,7 +120,8 @@ class Sweep:
             kind = request.api_key, request.version, self._facts(request, message, batches)
             if not self.is_active or "exempt" in kind[2]:
                 return None
-            self._seen.add(kind)
+            # A later batch of the same producer will be known to be unwritten.
+            self._seen.add((*kind[:2], kind[2] | {"unwritten"}))
             if (number := self._next(request, kind)) is None:
                 return None
             cell = self._left[number]
@@ -217,7 +220,8 @@ class Sweep:
             self._classic.add(message["group"])
         are_new = [self._is_new(key, sequence, count) for key, sequence, count, _ in batches]
         is_transactional = bool(message.get("transaction")) or number("key_type") == 1
-        is_classic = message.get("group") in self._classic
+        is_named = _CLASSIC_MEMBER.search(message.get("member") or b"")
+        is_classic = is_named or message.get("group") in self._classic
         # A leader accepts any sequence from a new producer, so the next batch would overtake.
         is_first = any(key[1] == sequence == 0 for key, sequence, *_ in batches)
         is_leaving = request.api_key in (68, 76) and number("generation") < 0
