@@ -52,5 +52,6 @@ def _in_faults(given: Any) -> Iterator[tuple[str, object]]:  # noqa: ANN401 (tex
     # Parsing resolves every spelling of a fault and of its parameters.
     for fault in () if means_none(calls) else map(describe, map(parse_fault, calls)):
         for name, value in fault["parameters"].items():
-            if value and (name in _OF_FAULTS or _is_unsafe(name, value)):
+            is_choice = (fault["name"], name) == ("corrupt_batch", "file")
+            if value and not is_choice and (name in _OF_FAULTS or _is_unsafe(name, value)):
                 yield f"{fault['name']}.{name}", value

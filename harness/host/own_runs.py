@@ -12,6 +12,7 @@ from pathlib import Path
 
 from harness.journals.plan import PLAN
 from harness.journals.run_dir import RunDir
+from harness.journals.run_info import salvage_info
 
 _LOG = logging.getLogger(__name__)
 
@@ -35,7 +36,8 @@ def is_own_run(run_dir: RunDir) -> bool:
 
 
 def _entry(run_dir: RunDir) -> Path:
-    described = json.dumps([str(run_dir.path), run_dir.meta().get("settings")], sort_keys=True)
+    settings = salvage_info(run_dir.meta())[0].settings
+    described = json.dumps([str(run_dir.path), settings], sort_keys=True)
     digest = hashlib.sha256(described.encode() + (run_dir.path / PLAN).read_bytes())
     root = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
     return Path(root, "kafka-chaos", "own-runs", digest.hexdigest())

@@ -45,6 +45,7 @@ def start(tmp_path):
             startup_s=0.0, commit_s=None, stop=threading.Event(), tally=Counter(),
             has_processed_since=lambda _: True, processed_since=lambda _: [False],
             routes=ProgramRoutes(ports=((1, 9094),)), hold_inputs=lambda: None,
+            keep_pace=lambda is_on: None,
         )  # fmt: skip
         return SimpleNamespace(fault_state={APP: app}, app=app, runtime=runtime, events=events)
 

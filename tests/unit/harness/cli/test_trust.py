@@ -212,5 +212,5 @@ def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless()
 
     assert unasked - {*_OF_FAULTS} == {
         "agent_namespace", "api", "build", "kafka", "name", "only", "point", "service", "skip",
-        "topic", "until", "value", "workload",
+        "topic", "until", "value", "without", "workload",
     }  # fmt: skip

@@ -13,6 +13,7 @@ from faults.response_drop import ResponseDrop
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.measurements import FaultCounts, Measured
+from harness.campaigns.shared.repetitions import RETRY
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from harness.cli.settings import scenario_of
 from harness.cluster.container_agent import ContainerAgent
@@ -154,9 +155,11 @@ def skipping(*names, proven=0):
 def chosen_after(result, runs, **flags):
     flags = {"scenario": "search", **flags}
     search = Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7, results=[result])
+    # The UNKNOWN result gets a second attempt with its own faults.
+    new = (cell for cell in search.cells() if RETRY not in cell.settings)
     return {
         describe(fault)["name"]
-        for cell in islice(search.cells(), runs)
+        for cell in islice(new, runs)
         for fault in scheduled_faults(cell.run.scenario.schedule)
     }
 
