@@ -21,7 +21,7 @@ def interrupt(*_: object) -> NoReturn:
     """Raise KeyboardInterrupt, and silence the errors with which libraries and threads react."""
     was_interrupted.set()
     logging.disable(logging.CRITICAL)
-    threading.excepthook = sys.unraisablehook = lambda _: None
+    threading.excepthook, sys.unraisablehook = lambda _: None, lambda _: None
     raise KeyboardInterrupt
 
 

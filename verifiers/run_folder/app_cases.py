@@ -29,7 +29,7 @@ def _checked(case: AppCase, run: RunInput) -> AppCase:
             for fault in run.journal
             if fault.id in observed
         ],
-        commit_s=run.app.measured and run.app.measured.commit_s,
+        commit_s=run.app.measured.commit_s if run.app.measured else None,
         uses_offsets=uses_offsets(run.app.profile, has_committed=bool(run.app.commits)),
     )
     lacks = [each for part in case.parts or [""] for each in lacking(case.need, evidence, part)]

@@ -4,10 +4,12 @@ import logging
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
+from typing import Any
 from uuid import uuid4
 
 from confluent_kafka import KafkaException, Producer
 
+from workloads.clients.client_config import Config
 from workloads.clients.keyed_records import Produce
 from workloads.clients.settings import SendingSettings
 
@@ -34,8 +36,8 @@ class InputTransactions:
         """It stays off if the cluster permits no transactions."""
         self._producer = None
         if is_on:
-            own = {"transactional.id": f"kafka-chaos-{uuid4().hex}", "retry.backoff.ms": 10}
-            producer = Producer(replace(self._settings, config={**own}).kafka_config("transactor"))
+            own: Config = {"transactional.id": f"kafka-chaos-{uuid4().hex}", "retry.backoff.ms": 10}
+            producer = Producer(replace(self._settings, config=own).kafka_config("transactor"))
             try:
                 producer.init_transactions(_INIT_S)
                 self._producer = producer
@@ -51,9 +53,10 @@ class InputTransactions:
             return
         reports: list[Callable[[], None]] = []
 
-        def produce(*record: object, **optional: object) -> None:
+        def produce(*record: Any, **optional: Any) -> None:  # noqa: ANN401 (the client's own)
             *fields, report = record
-            producer.produce(*fields, lambda *to: reports.append(partial(report, *to)), **optional)
+            fields.append(lambda *to: reports.append(partial(report, *to)))
+            producer.produce(*fields, **optional)
 
         producer.begin_transaction()
         self.produce = produce

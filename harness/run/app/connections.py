@@ -97,7 +97,7 @@ def peers_of(pids: Iterable[int]) -> set[Address]:
         with suppress(psutil.Error):
             sockets += psutil.Process(pid).net_connections("tcp")
     served = {each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN}
-    outgoing = (each.raddr for each in sockets if each.raddr and each.laddr.port not in served)
+    outgoing = filter(None, (each.raddr for each in sockets if each.laddr.port not in served))
     return {_normal(*peer) for peer in outgoing} - {("localhost", port) for port in served}
 
 

@@ -287,7 +287,8 @@ def _float_error(x: Column, y: Column, pair: _Pair) -> Column:
     # A program prints either the shortest text of its float, or that of the same double.
     forms = (F.round(each.cast("double"), _DIGITS) for each in (narrow, narrow.cast("string")))
     share = F.when(F.round(y[pair.field], _DIGITS).isin(*forms), FLOAT_ERROR).otherwise(_SUM_SHARE)
-    return share * F.abs(x[pair.field]) + _PRINTED_ERROR
+    error: Column = share * F.abs(x[pair.field]) + _PRINTED_ERROR
+    return error
 
 
 def _is_close(x: Column, y: Column, pair: _Pair, more: Column | None = None) -> Column:
