@@ -3,6 +3,7 @@
 import re
 import threading
 from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal, Protocol
 from urllib.parse import urlsplit
@@ -58,6 +59,7 @@ INPUT_HEADER = "kafka-chaos-input"
 ID_PATTERN = r"(?i)(?:kc([0-9a-f]{8})p(\d\d)n|([0-9a-f]{8})-?6b63-?4c05-?80(\d\d)-?00)(\d{10})"
 """An id, or its UUID with or without dashes."""
 _ID = re.compile(ID_PATTERN.encode())
+_ID_MARK, _BEFORE_MARK, _ID_BYTES = re.compile(rb"kc|6b63"), 9, 36
 _BINARY_UUID = re.compile(rb"(?s).{4}\x6b\x63\x4c\x05\x80.{7}")
 
 
@@ -95,10 +97,22 @@ def values_of_ids(content: bytes, run_id: str | None = None) -> list[int]:
         content = _BINARY_UUID.sub(lambda match: match[0].hex().encode(), content)
     values = (
         value_of(int(producer or uuid_producer), int(sequence))
-        for run, producer, uuid_run, uuid_producer, sequence in _ID.findall(content)
-        if run_id is None or (run or uuid_run).decode().lower() == run_id[:8]
+        for run, producer, uuid_run, uuid_producer, sequence in _ids_in(content.lower())
+        if run_id is None or (run or uuid_run).decode() == run_id[:8]
     )
     return list(dict.fromkeys(values))
+
+
+def _ids_in(content: bytes) -> Iterator[tuple[bytes, ...]]:
+    """Yield what `_ID.findall` would. That takes 100 ms for a megabyte of hexadecimal digits."""
+    end = 0
+    for mark in _ID_MARK.finditer(content):
+        start = mark.start()
+        if start >= end and (
+            match := _ID.search(content, max(end, start - _BEFORE_MARK), start + _ID_BYTES)
+        ):
+            end = match.end()
+            yield match.groups(b"")
 
 
 def input_mark(value: int) -> bytes:

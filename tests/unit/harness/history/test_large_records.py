@@ -1,14 +1,19 @@
 """Batches are bounded by bytes, so that large records do not exhaust memory."""
 
+import re
+
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from harness.app_records import rows
 from harness.app_records.columns import Columns, nesting
 from harness.app_records.dumps import DumpReader
 from harness.app_records.templates import SAMPLE_RUN
 from harness.core.app.formats import AppFormats, InputFormat
+from harness.core.app.model import ID_PATTERN, _ids_in, id_of, uuid_of
 from harness.core.errors import UsageError
 from harness.history.format import read_frames
 from harness.history.row_groups import BATCH_BYTES
@@ -99,3 +104,24 @@ def test_a_row_of_a_dump_without_an_id_is_counted_but_not_stored(tmp_path, is_fi
     frames = read_frames(tmp_path / "history" / "raw" / "process-1.arrows")
     outputs = [row for _, batch in frames for row in batch.to_pylist() if "payload" in row]
     assert [row["payload"] for row in outputs] == [None]
+
+
+ID, UUID = id_of(SAMPLE_RUN, 7), uuid_of(SAMPLE_RUN, 9)
+PIECES = [
+    ID,
+    ID.upper(),
+    ID[:-1],
+    UUID,
+    UUID.replace("-", ""),
+    UUID[1:],
+    "kc",
+    "6b63",
+    "a",
+    "-",
+    "1",
+]
+
+
+@given(st.lists(st.sampled_from(PIECES)).map(lambda pieces: "".join(pieces).lower().encode()))
+def test_the_fast_search_for_ids_finds_what_their_pattern_does(content):
+    assert list(_ids_in(content)) == re.findall(ID_PATTERN.encode(), content)
