@@ -26,6 +26,7 @@ from pyspark.sql.types import MapType, StructType
 from verifiers.checks.details import columns
 from verifiers.checks.frames.op_histories import STEPS_SCHEMA
 from verifiers.facts.history.records import lost
+from verifiers.facts.replicas.batches import BATCH_SCHEMA
 from verifiers.facts.replicas.locations import LOCATION_SCHEMA
 from verifiers.facts.scanning.offsets import SLOTS_SCHEMA
 from verifiers.facts.timeline.builder import SCHEMAS as TIMELINE_SCHEMAS
@@ -105,6 +106,7 @@ def frames_of(
 def no_brokers(spark: SparkSession) -> Mapping[str, DataFrame]:
     """Return empty DataFrames for the evidence from brokers and faults, which op histories lack."""
     return {
+        "bumped_batches": frame_of(spark, [], BATCH_SCHEMA),
         "loss_locations": frame_of(spark, [], LOCATION_SCHEMA),
         "loss_causes": frame_of(spark, [], TIMELINE_SCHEMAS["loss_causes"]),
         "late_requests": frame_of(spark, [], TIMELINE_SCHEMAS["late_requests"]),

@@ -3,12 +3,12 @@
 from pyspark.sql.types import MapType
 
 from verifiers.checks.frame import Input, declare
-from verifiers.checks.polling import TURNS_SCHEMA
+from verifiers.checks.polling import JUMPS_SCHEMA
 from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark.columns import LONG, TEXT, struct
 
 STEPS_SCHEMA = struct(
-    TURNS_SCHEMA, position=LONG, prev_position=LONG, complete_ns=LONG, facts=MapType(TEXT, TEXT),
+    JUMPS_SCHEMA, position=LONG, prev_position=LONG, complete_ns=LONG, facts=MapType(TEXT, TEXT),
     step=TEXT, type=TEXT, delta=LONG, prev_unsettled_ns=LONG,
 )  # fmt: skip
 """Two consecutive polls or sends, with the columns of `poll_jumps` and `reordered_sends`."""

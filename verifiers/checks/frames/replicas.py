@@ -39,6 +39,7 @@ declare(
     "bumped_batches",
     "The batches of all replicas that an idempotent producer wrote after bumping its epoch.",
     BATCH_SCHEMA,
+    inputs=Input.ANY,
     build=lambda sources: sources.replicas.batches.where(
         "producer_epoch > 0 AND NOT is_transactional AND problem IS NULL"
     ),
