@@ -108,6 +108,15 @@ def _check_calls(scenario: Scenario, app: AppSpec, file: ComposeFile) -> None:
                 )
 
 
+def _check_outside_registry(scenario: Scenario, host: str) -> None:
+    setup = workload_hooks(scenario.workload).app_setup_plan
+    if setup and not (setup.formats.may_register or host in dict(setup.may_reach)):
+        raise UsageError(
+            f"A service could register schemas in the registry at {host}, which is outside the "
+            "run. Add a registry to the Compose file, or permit that with --app-register-schemas."
+        )
+
+
 def _check_services(scenario: Scenario, app: AppSpec) -> None:
     cluster = cluster_to_start(scenario)
     if app.service and not cluster.compose:
@@ -122,6 +131,8 @@ def _check_services(scenario: Scenario, app: AppSpec) -> None:
         raise UsageError(
             f"--app-registry {app.registry} must be a URL or a service, and {choices}."
         )
+    if app.service and app.registry_host and not services_at(app.registry_host, others):
+        _check_outside_registry(scenario, app.registry_host)
     faults = scheduled_faults(scenario.schedule)
     for fault in (fault for fault in faults if fault_traits(fault).hits_app):
         service = getattr(fault, "service", "")

@@ -149,11 +149,22 @@ def _keep_texts(node: Any, is_text: Callable[[str], bool]) -> None:  # noqa: ANN
     for key, value in node.value if node and node.id == "mapping" else ():
         if key.id == "scalar" and is_text(key.value) and value.tag != f"{_TAG}null":
             for each in _nodes(value):
-                if each.id == "scalar" and each.value and each.tag in _GUESSED:
+                if each.id == "mapping" and key.value.endswith("config"):
+                    _spell_as_kafka(each)
+                elif each.id == "scalar" and each.value and each.tag in _GUESSED:
                     each.tag = f"{_TAG}str"
         elif key.value in ("<<", "exclude"):
             for each in value.value if value.id == "sequence" else [value]:
                 _keep_texts(each, is_text)
+
+
+def _spell_as_kafka(properties: Any) -> None:  # noqa: ANN401 (PyYAML's node)
+    """Kafka accepts neither `off` nor 1_000. Only its ids and racks may be such text."""
+    for name, value in properties.value:
+        if value.tag == f"{_TAG}bool" and not str(name.value).endswith((".id", ".rack")):
+            value.value = "true" if value.value.lower() in ("true", "yes", "on") else "false"
+        elif value.tag == f"{_TAG}int":
+            value.value = value.value.replace("_", "")
 
 
 def _pasted_spaces(text: str, start: int = 0, end: int | None = None) -> Iterator[Mistake]:

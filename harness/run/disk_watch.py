@@ -2,8 +2,10 @@
 
 import shutil
 import time
+from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import pairwise
 from pathlib import Path
 
 from harness.core.errors import DiskFull, is_disk_full
@@ -12,6 +14,7 @@ from harness.run.watcher import Watcher
 
 RESERVE_BYTES = 32 * MIB
 """Room for what a run writes while it heals its faults and ends."""
+_POLL_S = 0.5
 _STOPPING_S = 3.0
 """The reserve grows by what the disk has lately lost in this time."""
 
@@ -21,14 +24,15 @@ class DiskWatch:
 
     def __init__(self, folder: Path, give_up: Callable[[DiskFull], None]) -> None:
         self._folder, self._give_up = folder, give_up
-        self._latest: tuple[float, int] | None = None
-        self.watcher = Watcher("disk watch", self.poll, every_s=0.5)
+        self._samples = deque[tuple[float, int]](maxlen=3)
+        self.watcher = Watcher("disk watch", self.poll, every_s=_POLL_S)
 
     def poll(self) -> None:
-        now_s, free = time.monotonic(), shutil.disk_usage(self._folder).free
-        before_s, before = self._latest or (now_s, free)
-        self._latest = now_s, free
-        lost_per_s = max(0, before - free) / max(now_s - before_s, 1.0)
+        free = shutil.disk_usage(self._folder).free
+        self._samples.append((time.monotonic(), free))
+        # One step may be a file that another program has allocated at once.
+        rates = [(a[1] - b[1]) / max(b[0] - a[0], _POLL_S) for a, b in pairwise(self._samples)]
+        lost_per_s = max(0.0, min(rates)) if rates[1:] else 0.0
         if free < RESERVE_BYTES + _STOPPING_S * lost_per_s:
             self._give_up(self._error())
 

@@ -15,8 +15,8 @@ DAY_S = 86_400
 MAX_SETTINGS_FILE_BYTES = 1 * MIB
 """Scenario, night and known-findings files, Compose files, pyproject.toml, client properties."""
 MAX_PLAN_BYTES = 64 * MIB
-MAX_DUMP_BYTES = 256 * MIB
-"""A dump that queries read. The harness holds it in memory."""
+MAX_DUMP_BYTES = 96 * MIB
+"""A dump that queries read. The harness needs up to nine times its size in memory."""
 MAX_NESTING = 64
 """Levels of lists and mappings in a YAML or JSON document."""
 MAX_YAML_NODES = 50_000

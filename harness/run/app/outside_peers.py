@@ -61,12 +61,13 @@ class OutsidePeers:
             if self.registry and (host, port) in resolved([self.registry]):
                 what, variable = "the schema registry itself", "SCHEMA_REGISTRY_URL"
             elif is_kafka((host, port)):
-                what, variable = "another Kafka", "KAFKA_BOOTSTRAP_SERVERS"
+                what = "a port of another Kafka" if port in _KAFKA_PORTS else "another Kafka"
+                variable = "KAFKA_BOOTSTRAP_SERVERS"
             else:
                 self._harmless.add((host, port))
                 continue
             raise UsageError(
                 f"The program was stopped, because it has connected to {what} at {host}:{port}, "
-                f"where it could write test data. Let all of its clients use {variable}, or "
+                f"where it may already have written. Let all of its clients use {variable}, or "
                 f"permit the connection with --app-may-reach {host}:{port}."
             )

@@ -3,11 +3,14 @@
 import json
 import re
 import threading
+from base64 import b64encode
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.error import HTTPError
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 from urllib.request import Request, urlopen
+
+from harness.core.secrets.commands import with_passwords
 
 _REQUEST_S = 30.0
 _PASSED_HEADERS = re.compile(r"(?i)authorization|accept|content-type|confluent-.*|target-sr-.*")
@@ -21,12 +24,17 @@ _REFUSAL = {
 
 
 class RegistryProxy(ThreadingHTTPServer):
-    """Serves at `url` until `close`. It adds no login: the program sends its own."""
+    """Serves at `url` until `close`. A request without a login gets that of the registry's URL."""
+
+    request_queue_size = 128
 
     def __init__(self, registry_url: str) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
-        parts = urlsplit(registry_url.rstrip("/"))
-        self.registry_url = parts._replace(netloc=parts.netloc.rpartition("@")[2]).geturl()
+        parts = urlsplit(with_passwords(registry_url).rstrip("/"))
+        login, _, host = parts.netloc.rpartition("@")
+        self.registry_url = parts._replace(netloc=host).geturl()
+        basic = b64encode(unquote(login).encode()).decode()
+        self.login = {"Authorization": f"Basic {basic}"} if login else {}
         self.url = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, name="registry proxy", daemon=True).start()
 
@@ -62,7 +70,8 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = _respond
 
     def _forward(self, target: str, body: bytes) -> tuple[int, bytes]:
-        headers = {name: text for name, text in self.headers.items() if _PASSED_HEADERS.match(name)}
+        given = self.headers.items()
+        headers = self.server.login | {n.title(): v for n, v in given if _PASSED_HEADERS.match(n)}
         url = f"{self.server.registry_url}/{target.lstrip('/')}"
         request = Request(url, body or None, headers, method=self.command)  # noqa: S310
         try:

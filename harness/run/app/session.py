@@ -95,6 +95,8 @@ class AppSession:
             peers=runtime.peers, brokers=lambda: admin.addresses().values(),
             permitted=[*given, *setup.may_reach], registry=around.read_only_registry,
         )  # fmt: skip
+        name = "watch of the program's connections"
+        self.peer_watch = Watcher(name, self._check_peers, every_s=_PEERS_S)
         self.can_transact = permits_transactions(admin, context.cluster.spec.kafka)
         self.watchers = [self.instances.watcher]
         context.at_end.append(self._close)
@@ -136,7 +138,6 @@ class AppSession:
             Watcher("watch of the program's output", self._follow, every_s=_POLL_S),
             Watcher("record of the program's progress", self._record_progress, every_s=1.0),
             Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),
-            Watcher("watch of the program's connections", self._check_peers, every_s=_PEERS_S),
             Watcher("watch of the run's own clients", self.clients.replace_stopped, every_s=1.0),
         ]
 
@@ -188,7 +189,7 @@ class AppSession:
             self.instances.close(kills=True)
 
     def close_program(self) -> None:
-        for watcher in self.watchers:
+        for watcher in (self.peer_watch, *self.watchers):
             watcher.stop()
             self._context.note([watcher.failure] if watcher.failure else [])
         self.instances.close()

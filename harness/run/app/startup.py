@@ -67,6 +67,7 @@ class Startup:
         app.follow_reads()
         for number in range(spec.instances):
             app.instances.start(number)
+        app.peer_watch.start()
         app.around.start_followers()
         if self.setup.feed_url and app.around.is_program(self.setup.feed_url):
             # The program itself confirms each input.

@@ -214,3 +214,11 @@ def test_a_json_template_may_not_begin_with_a_comment_or_fence(before):
     with pytest.raises(UsageError, match="before its JSON"):
         scenario_of({**app, "app_record": before + '{"id": "{id}"}'})
     assert scenario_of({**app, "app_record": before + "id={id}"})
+
+
+def test_a_kafka_property_gets_the_spelling_that_kafka_accepts(tmp_path):
+    text = "broker-config: {a.enable: off, b.enable: True, c.bytes: 1_024, broker.rack: NO}"
+
+    assert flags_in(written(tmp_path, text))["broker_config"] == [
+        "a.enable=false", "b.enable=true", "c.bytes=1024", "broker.rack=NO",
+    ]  # fmt: skip

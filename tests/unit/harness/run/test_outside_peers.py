@@ -5,6 +5,7 @@ import os
 import socket
 import socketserver
 import threading
+from base64 import b64encode
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.error import HTTPError
@@ -146,3 +147,10 @@ def test_the_proxy_of_a_registry_passes_on_only_what_reads(
     assert response.status == status
     assert registry.seen == ([(method, f"/api{forwarded}", "own")] if forwarded else [])
     assert ("--app-register-schemas" in document.get("message", "")) == (status == 403)
+
+
+def test_a_request_without_a_login_gets_that_of_the_registrys_url(registry):
+    with closing(RegistryProxy(f"http://user:a%40b@127.0.0.1:{registry.server_port}")) as proxy:
+        urlopen(f"{proxy.url}/subjects").close()  # noqa: S310
+
+    assert registry.seen == [("GET", "/subjects", f"Basic {b64encode(b'user:a@b').decode()}")]

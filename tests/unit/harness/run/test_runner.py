@@ -34,6 +34,7 @@ from harness.journals.run_dir import Journal, RunDir
 from harness.journals.samples import ClockSample
 from harness.run.backlog import await_appended
 from harness.run.context import RunContext
+from harness.run.disk_watch import DiskWatch
 from harness.run.runner import KeepCluster, Runner
 from harness.run.scenario_run import ScenarioRun, _await_read, _await_working
 from tests.unit.fake_cluster import FakeCluster
@@ -615,3 +616,17 @@ def test_no_cluster_is_started_on_a_full_disk(
         execute(ShortRun())
 
     assert raised.value.__notes__ == ["[]"]
+
+
+@pytest.mark.parametrize(("free_gib", "stops"), [((20, 20, 14, 14), False), ((20, 14, 8), True)])
+def test_only_a_lasting_loss_of_room_is_extrapolated(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free_gib: Sequence[int], stops: bool
+) -> None:
+    causes, samples = [], iter(free_gib)
+    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=next(samples) << 30))
+    watch = DiskWatch(tmp_path, causes.append)
+
+    for _ in free_gib:
+        watch.poll()
+
+    assert bool(causes) == stops
