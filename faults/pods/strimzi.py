@@ -129,7 +129,8 @@ class StrimziUpgrade(_OperatorWork):
     Evidence: as for `strimzi_roll`, and every pod and the resource's status have the new version.
 
     Limits: the cluster keeps the new version, also if the run is interrupted. A version that the
-    operator refuses is taken back.
+    operator refuses is taken back. `spec.kafka.metadataVersion` must be set, so that a downgrade
+    stays possible.
 
     Attributes:
         to: the new `spec.kafka.version`, which must be given.

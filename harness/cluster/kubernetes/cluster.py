@@ -2,6 +2,7 @@
 
 import logging
 import math
+import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -39,6 +40,8 @@ from harness.security.access import Access
 log = logging.getLogger(__name__)
 
 INTERNAL_TOPICS = frozenset({OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC})
+_REPLICA = re.compile(r"^(?!__cluster_metadata-)(.+)-\d+/$", re.MULTILINE)
+"""The folder of a replica. That of a deleted or stray one has another suffix."""
 _HEALTHY_S = 90.0
 _SECURITY_SETTINGS = ("sasl.", "ssl.", "listener.name.", "super.users", "delegation.", "principal.")
 _MAX_BACK_OFF_S = 20
@@ -136,12 +139,34 @@ class KubernetesCluster(KafkaCluster):
 
     # -- other people's data -----------------------------------------------------------------------
 
-    def other_topics(self) -> set[str]:
-        """Return the topics that the run did not create, including any that are gone by now."""
+    def other_topics(self, down: Collection[int] = ()) -> set[str]:
+        """Return the topics that the run did not create, including any that are gone by now.
+
+        Metadata omits the topics that a user may not describe, so the disks are read too. Those of
+        the nodes that are `down` were read before their fault.
+
+        Raises:
+            UsageError: other topics exist, and the state of a topic is hidden from the run.
+            ClusterBroken: a disk cannot be read, or no broker responds.
+        """
+        brokers = [broker for broker in self.brokers if broker.node_id not in down]
+        stored = set[str]().union(*in_parallel([partial(self._topics_on, b) for b in brokers]))
         if (names := self.admin.all_topic_names()) is None:
             raise ClusterBroken("No broker lists the cluster's topics.")
-        self._other_topics |= names - INTERNAL_TOPICS - self._own_topics
+        self._other_topics |= (stored | names) - INTERNAL_TOPICS - self._own_topics
+        if self._other_topics and (hidden := stored - names - self._own_topics):
+            raise UsageError(
+                f"The brokers' disks have topics that Kafka does not show to the run's user "
+                f"({len(hidden):,}), so no fault is known to be safe for them. Allow that user "
+                "Describe and DescribeConfigs on all topics."
+            )
         return self._other_topics
+
+    def _topics_on(self, broker: Broker) -> list[str]:
+        output = self._shell(broker).call("log_folders", *self.node(broker).log_dirs)
+        if not output.is_ok:
+            raise ClusterBroken(f"The log directories of pod {broker.container} cannot be read.")
+        return _REPLICA.findall(output.text)
 
     def health(self) -> Health:
         pods = {node.node_id: self.pods.pod_of(node) for node in self.nodes}
@@ -165,12 +190,18 @@ class KubernetesCluster(KafkaCluster):
 
     def why_unsafe(self, fault: Fault, victims: Sequence[Broker], down: Collection[int]) -> str:
         """Return why a fault must not begin now, or "". Other faults keep the nodes `down`."""
-        if down and not self._other_topics:
+        traits, hooks = fault_traits(fault), fault_hooks(fault)
+        # An operator may restart any node, whichever the victims are.
+        is_roll = traits.is_operation and hooks.replaces_pods
+        stopped = self.nodes if is_roll else () if traits.is_harmless else victims
+        is_emptied = hooks.replaces_pods and not all(map(self.pods.is_persistent, stopped))
+        if down and not (self._other_topics or traits.destroys_data or is_emptied):
             # Faults that overlap are timed closely, and they can only hurt the run's own topics.
             return ""
         try:
-            health, others = self.await_health(down), self.other_topics()
-            present = {topic for topic, _ in health.partitions}
+            health, others = self.await_health(down), self.other_topics(down)
+            if not (present := {topic for topic, _ in health.partitions}) and others:
+                return "No broker lists the partitions of the other topics."
             shared = (others | INTERNAL_TOPICS) & present if others else ()
             min_isr = {t: int(self.admin.topic_config(t)["min.insync.replicas"]) for t in shared}
         except KafkaChaosError as error:
@@ -178,12 +209,11 @@ class KubernetesCluster(KafkaCluster):
             return "The settings of the other topics cannot be read." if is_named else str(error)
         if not others:
             return ""
-        traits, hooks = fault_traits(fault), fault_hooks(fault)
-        is_emptied = hooks.replaces_pods and not all(map(self.pods.is_persistent, victims))
         if traits.destroys_data or is_emptied:
             return "The cluster has other topics, so none of its volumes may be destroyed."
-        ids = {*down, *(() if traits.is_harmless else (node.node_id for node in victims))}
-        harm = health.harm(ids, min_isr)
+        ids = [node.node_id for node in stopped]
+        at_once = [[each] for each in ids] if is_roll else [ids]
+        harm = max(health.harm({*down, *each}, min_isr) for each in at_once)
         return harm and f"The cluster has other topics, and {harm}."
 
     # -- processes ---------------------------------------------------------------------------------

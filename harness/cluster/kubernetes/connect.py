@@ -113,12 +113,13 @@ def _check(cluster: KubernetesCluster, connection: Connection, say: Say) -> None
         storage = "" if cluster.pods.is_persistent(node) else ", without a persistent volume"
         say(f"  node {node.node_id}: {roles}, pod {node.container} on {pod and pod.host}{storage}")
     say(f"Clients connect through {connection.clients.route}.")
+    # A broker that is still starting may have the folders of deleted topics.
+    quorum = cluster.await_health().quorum
     if (others := cluster.other_topics()) and not spec.allow_other_topics:
         raise UsageError(
             f"{spec.kubernetes} has other topics ({len(others):,}), and every fault would hit "
             "their clients too. To go on, give --allow-other-topics."
         )
-    quorum = cluster.await_health().quorum
     unknown = cluster.registered().union(quorum.log_ends if quorum else ())
     for node_id in sorted(unknown - {node.node_id for node in cluster.nodes}):
         raise UsageError(

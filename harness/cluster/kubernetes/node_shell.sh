@@ -49,6 +49,15 @@ jvm_pause() {
     ) </dev/null >/dev/null 2>&1 &
 }
 
+# Prints the names of the folders in log directories, and fails if one cannot be read.
+log_folders() (
+    shopt -s nullglob dotglob
+    find_jvm && cd "/proc/$pid/cwd"
+    for home; do
+        (cd -- "$home" && [[ -r . ]] && printf '%s\n' */) || exit
+    done
+)
+
 wall_clock() { echo "${EPOCHREALTIME:-$(date +%s.%N)}"; }
 
 # probe HOST PORT SECONDS PROTOCOL: sends ApiVersions. A TLS listener responds by closing.

@@ -56,6 +56,11 @@ class Strimzi:
         before = self._kafka()
         if before.get("status", {}).get("kafkaVersion") == version:
             raise ClusterBroken(f"The cluster runs Kafka {version} already.")
+        if not before["spec"]["kafka"].get("metadataVersion"):
+            raise ClusterBroken(
+                "Strimzi would also raise the metadata version, which rules out a downgrade: set "
+                "spec.kafka.metadataVersion to the cluster's status.kafkaMetadataVersion."
+            )
         old = before["spec"]["kafka"].get("version")
         self._api.send("PATCH", self._found.path, {"spec": {"kafka": {"version": version}}})
 
