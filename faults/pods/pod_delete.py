@@ -54,7 +54,8 @@ class PodEvict(PodDelete):
 
     Evidence: as for `pod_delete`.
 
-    Limits: it is skipped if a disruption budget refuses the eviction for a minute.
+    Limits: it is skipped if a disruption budget refuses the eviction for a minute. If Strimzi's
+    Drain Cleaner takes the eviction over, the operator's restart of the pod is the fault.
     """
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from faults.support.checks import answers
-from harness.core.cluster import Answer, Broker, Nodes
+from harness.core.cluster import Answer, Broker, Cluster, Nodes
 from harness.core.deployment.pods import CAME_BACK_EMPTY, KILLED_AFTER_GRACE, Pod, Pods
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
@@ -22,6 +22,8 @@ LABELS: EvidenceLabels = {
 }
 
 _MARGIN_S = 60.0
+_OPERATOR_S = 240.0
+"""If Strimzi is to delete a pod, it first finishes the work that it has begun."""
 _READY_S = 600.0
 _EVICTION_S = 60.0
 """A disruption budget counts a pod only some time after it has become ready."""
@@ -59,9 +61,7 @@ def evict(cluster: Nodes, pods: Mapping[Broker, Pod]) -> str:
     return ""
 
 
-def ended(
-    cluster: Nodes, more: Mapping[str, object] | None = None, *, extra_s: float = 0.0
-) -> Evidence:
+def ended(cluster: Nodes, more: Mapping[str, object] | None = None) -> Evidence:
     """Wait until the old pods are deleted and their containers have exited."""
     pods, old = pods_of(cluster), cluster.fault_state[OLD_PODS]
 
@@ -71,6 +71,7 @@ def ended(
             for node, pod in old.items()
         }
 
+    extra_s = _OPERATOR_S * cast("Cluster", cluster).spec.backend.has_operator
     have_ended = occurs(
         lambda: None not in statuses().values(),
         timeout_s=max(pod.grace_s for pod in old.values()) + _MARGIN_S + extra_s,
@@ -92,6 +93,7 @@ def ended(
 def replaced(cluster: Nodes) -> Evidence:
     """Wait until each old pod has a successor that is ready, and whose listener responds."""
     pods, old = pods_of(cluster), cluster.fault_state.get(OLD_PODS, {})
+    pods.operator.withdraw(old.values())
     deleted = {node: pod for node, pod in old.items() if pods.deleted_ns(pod)}
 
     def state_of(node: Broker) -> str:

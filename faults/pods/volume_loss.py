@@ -13,8 +13,6 @@ from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.wait import occurs
 
-_OPERATOR_S = 240.0
-"""Strimzi first finishes the work that it has begun."""
 _GONE_S = 120.0
 
 
@@ -29,9 +27,11 @@ class VolumeLoss:
     Evidence: the container has exited and the old claims are gone. After healing, a new pod is
     ready and its listener responds.
 
-    Limits: it is refused on a cluster with other topics. The storage class must provide a new
-    volume. A broker that is also a voter loses its metadata log, so it is refused for a majority of
-    the voters, and for any voter of a dynamic quorum.
+    Limits: it is refused on a cluster with other topics, for a claim that another pod uses, and for
+    one that neither Strimzi nor a `volumeClaimTemplates` entry creates. The storage class must
+    provide a new volume, and with the reclaim policy `Retain` the old one stays. A broker that is
+    also a voter loses its metadata log, so it is refused for a majority of the voters, and for any
+    voter of a dynamic quorum.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -53,12 +53,14 @@ class VolumeLoss:
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         _reject_voters(cluster, victims)
         pods, old = pods_of(cluster), current_pods(cluster, victims)
+        for reason in filter(None, map(pods.why_irreplaceable, victims)):
+            raise NotInjected(reason)
         volumes = {node: pods.volumes_of(node) for node in victims}
         logs = {node: _logs_on(cluster, node) for node in victims}
         cluster.fault_state[OLD_PODS] = old
         for node, pod in old.items():
             pods.delete_with_volumes(pod, volumes[node])
-        evidence = ended(cluster, extra_s=_OPERATOR_S)
+        evidence = ended(cluster)
 
         def is_gone(node: Broker) -> bool:
             return set(volumes[node].values()).isdisjoint(pods.volumes_of(node).values())
@@ -75,7 +77,6 @@ class VolumeLoss:
         return replace(evidence, observed=evidence.observed and are_gone, details=details)
 
     def heal(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:  # noqa: ARG002 (protocol signature)
-        pods_of(cluster).operator.withdraw()
         return replaced(cluster)
 
 

@@ -50,7 +50,7 @@ class FakePods:
     emptied: set = field(default_factory=set)
     cordoned: set = field(default_factory=set)
     hosts: dict = field(default_factory=lambda: {1: "a", 2: "b", 3: "c"})
-    operator: object = field(default_factory=lambda: SimpleNamespace(withdraw=lambda: None))
+    operator: object = field(default_factory=lambda: SimpleNamespace(withdraw=lambda _: None))
 
     def pod_of(self, node):
         pod = Pod(name=str(node.node_id), uid="old", host=self.hosts[node.node_id], is_ready=True)
@@ -79,6 +79,9 @@ class FakePods:
 
     def volumes_of(self, node):
         return {"data": "new" if str(node.node_id) in self.emptied else "old"}
+
+    def why_irreplaceable(self, _):
+        return ""
 
     def delete_with_volumes(self, pod, _):
         self.delete(pod)

@@ -1,5 +1,6 @@
 """Changes pods, volumes and nodes through the API server. Implements the protocol `Pods`."""
 
+import re
 from collections.abc import Mapping
 
 from harness.cluster.kubernetes import cleanup
@@ -24,6 +25,7 @@ class PodActions:
         self._api, self._namespace, self._spec = found.api, found.namespace, spec
         self._nodes = {each.node.node_id: each for each in found.nodes}
         self._watch, self._ledger, self._has_operator = watch, ledger, found.has_operator
+        self._found = found
         self._guards: dict[str, HealGuard] = {}
         self.operator = Strimzi(found, watch, ledger)
 
@@ -47,6 +49,9 @@ class PodActions:
         self._api.delete(path_of("pods", self._namespace, pod.name), uid=pod.uid)
 
     def evict(self, pod: Pod) -> str:
+        return self.operator.evict(pod, self._evict) if self._has_operator else self._evict(pod)
+
+    def _evict(self, pod: Pod) -> str:
         eviction = {
             "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name},
             "deleteOptions": {"preconditions": {"uid": pod.uid}},
@@ -54,7 +59,9 @@ class PodActions:
         try:
             self._api.send("POST", path_of("pods", self._namespace, pod.name, "eviction"), eviction)
         except ApiError as error:
-            if error.status not in (TOO_MANY_REQUESTS, FORBIDDEN):
+            # An admission webhook chooses its own status.
+            is_denied = "denied the request" in str(error)
+            if not is_denied and error.status not in (TOO_MANY_REQUESTS, FORBIDDEN):
                 raise
             return str(error)
         return ""
@@ -62,6 +69,27 @@ class PodActions:
     def volumes_of(self, node: Broker) -> Mapping[str, str]:
         claims = (self._api.get(self._claim(name)) for name in self._nodes[node.node_id].claims)
         return {each["metadata"]["name"]: each["metadata"]["uid"] for each in claims if each}
+
+    def why_irreplaceable(self, node: Broker) -> str:
+        own = self._nodes[node.node_id]
+        pod, templates = own.node.service, self._found.resource["spec"].get("volumeClaimTemplates")
+        names = [re.escape(each["metadata"]["name"]) for each in templates or ()]
+        if self._has_operator:
+            names = [r"data(-\d+)?"]
+        shared = {
+            volume.get("persistentVolumeClaim", {}).get("claimName")
+            for other in self._api.items(path_of("pods", self._namespace), "")
+            for volume in other["spec"].get("volumes", ())
+            if other["metadata"]["name"] != pod
+        }
+        for claim in own.claims:
+            if not any(re.fullmatch(f"{name}-{re.escape(pod)}", claim) for name in names):
+                return (
+                    f"The claim {claim} comes from no template, so nothing would create it again."
+                )
+            if claim in shared:
+                return f"Another pod uses the claim {claim}."
+        return ""
 
     def delete_with_volumes(self, pod: Pod, volumes: Mapping[str, str]) -> None:
         if self._has_operator:

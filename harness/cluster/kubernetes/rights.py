@@ -42,7 +42,8 @@ def rights(target: str, agent_namespace: str | None) -> list[Right]:
     """Return the rights for `NAMESPACE/NAME`; with an `agent_namespace`, also the privileged."""
     own, _, name = target.partition("/")
     leases, kafkas = "leases.coordination.k8s.io", "kafkas.kafka.strimzi.io"
-    authority, operations = (f"{name}-cluster-ca-cert",), "Strimzi's operations"
+    authority = (f"{name}-cluster-ca-cert",)
+    operations = "Strimzi's operations, and evictions with Drain Cleaner"
     unprivileged = [
         Right(own, "get", kafkas, names=(name,), is_of_strimzi=True),
         Right(own, "get", "statefulsets.apps", is_of_strimzi=False),

@@ -4,7 +4,7 @@ Source: Strimzi's guide "Deploying and Managing": rolling updates by annotation,
 certificates, upgrading Kafka, and deleting a node with its storage.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 
 from harness.cluster.kubernetes.api import ApiError, Object, path_of
@@ -81,12 +81,35 @@ class Strimzi:
     def delete_with_volumes(self, pod: Pod) -> None:
         self._request([self._path_of(pod)], _DELETE)
 
-    def withdraw(self) -> None:
-        """Remove the requests that the operator has not acted on."""
-        requests = self._ledger.changes.annotations
-        for path, name in tuple(requests):
+    def evict(self, pod: Pod, request: Callable[[Pod], str]) -> str:
+        """Drain Cleaner refuses an eviction, and annotates the pod so that Strimzi restarts it."""
+        if _ROLL in pod.annotations:
+            return f"Someone else has asked Strimzi to restart the pod {pod.name}."
+        requests, entry = self._ledger.changes.annotations, [self._path_of(pod), _ROLL]
+        requests.append(entry)
+        self._ledger.save()
+        try:
+            if (refusal := request(pod)) and self._is_to_be_rolled(pod):
+                self._request([], _ROLL)
+                return ""
+        except ApiError:
+            self.withdraw([pod])
+            raise
+        requests.remove(entry)
+        self._ledger.save()
+        return refusal
+
+    def _is_to_be_rolled(self, pod: Pod) -> bool:
+        """The watch may not have seen the annotation yet."""
+        pods = self._api.items(path_of("pods", self._found.namespace), self._found.selectors[0])
+        own = (each["metadata"] for each in pods if each["metadata"]["uid"] == pod.uid)
+        return any(_ROLL in metadata.get("annotations", {}) for metadata in own)
+
+    def withdraw(self, pods: Collection[Pod] | None = None) -> None:
+        requests, paths = self._ledger.changes.annotations, set(map(self._path_of, pods or ()))
+        for path, name in [each for each in requests if pods is None or each[0] in paths]:
             # The run's cleanup tries again.
-            with suppress(ApiError):
+            with suppress(ApiError, ValueError):
                 self._api.annotate(path, name, None)
                 requests.remove([path, name])
 

@@ -1,7 +1,7 @@
 """The pods of a cluster on Kubernetes, as faults and the verifier see them."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Protocol
 
@@ -70,8 +70,8 @@ class Operator(Protocol):
 
     def upgrade(self, version: str) -> Callable[[], bool]: ...
 
-    def withdraw(self) -> None:
-        """Remove the requests that the operator has not acted on."""
+    def withdraw(self, pods: Collection[Pod] | None = None) -> None:
+        """Remove the requests that the operator has not acted on: all, or those for some pods."""
 
 
 class Pods(Protocol):
@@ -79,7 +79,7 @@ class Pods(Protocol):
 
     @property
     def operator(self) -> Operator:
-        """Needs the capability `has_operator`."""
+        """A request needs the capability `has_operator`."""
 
     def pod_of(self, node: "Broker") -> Pod | None:
         """Return a node's pod; None between its deletion and the creation of the next."""
@@ -96,10 +96,13 @@ class Pods(Protocol):
     def delete(self, pod: Pod) -> None: ...
 
     def evict(self, pod: Pod) -> str:
-        """Return why the eviction was refused, or "" if it was accepted."""
+        """Return why the eviction was refused, or "" if it was accepted or left to Strimzi."""
 
     def volumes_of(self, node: "Broker") -> Mapping[str, str]:
         """Return the uid of each PersistentVolumeClaim with a node's logs, by name."""
+
+    def why_irreplaceable(self, node: "Broker") -> str:
+        """Return why a node's claims must not be deleted, or "" if they are known to return."""
 
     def delete_with_volumes(self, pod: Pod, volumes: Mapping[str, str]) -> None: ...
 

@@ -90,8 +90,8 @@ class Operator:
 
     renew_ca = upgrade = roll
 
-    def withdraw(self):
-        self.is_withdrawn = True
+    def withdraw(self, pods=None):
+        self.is_withdrawn = pods is None
 
 
 class SameThread(Executor):
