@@ -79,16 +79,19 @@ def test_leases_outlast_the_agents_pod_and_the_brokers_container(user, agent_ima
     assert (done.returncode, leftovers(user)) == (0, []), done.stderr
 
 
-def test_clean_removes_a_cordon_and_refuses_a_run_that_is_alive(user, tmp_path):
+@pytest.mark.parametrize("successor", ["clean", "run"])
+def test_a_cordon_is_undone_once_its_run_has_ended(user, tmp_path, successor):
     with user.start(scenario(tmp_path, ("node_drain", BROKER, 120))) as harness:
         await_event(user, "injected")
         refusals = user.command("clean", *user.cluster), user.run()[0]
         killed_with_its_guards(harness)
     assert [each.returncode for each in refusals] == [4, 4]
     assert "Another run is using" in refusals[1].stderr
-    assert "has left a node cordoned" in user.run()[0].stderr
 
-    done = user.command("clean", *user.cluster)
+    if successor == "clean":
+        done = user.command("clean", *user.cluster)
+        assert "Uncordoned the node" in done.stderr
+    else:
+        done, _ = user.run(scenario(tmp_path, ("pod_delete", "leader_of", 1)))
 
-    assert "Uncordoned the node" in done.stderr
     assert (done.returncode, leftovers(user)) == (0, []), done.stderr

@@ -25,17 +25,18 @@ _FOR_EVER_S = 10**8
 
 @cache
 def discover_once(context: str, target: str) -> FoundCluster:
-    """Like `discover`, for planning, which changes nothing. A campaign plans hundreds of runs."""
+    """Like `discover`, for planning. A campaign plans hundreds of runs.
+
+    It changes nothing, except that it undoes the cordons of a run that did not end.
+    """
     with closing(Api(context)) as api:
         left = Ledger.read(find_resource(api, target))
         # A pod may not run until its node is uncordoned, so waiting for it could be in vain.
         if left and left.is_draining():
-            clean = f"kafka-chaos clean --kubernetes {target} --context {context}"
-            raise ClusterBroken(
-                f"An earlier run did not end, and has left a node cordoned: run `{clean}`."
-                if left.is_abandoned
-                else f"Another run is using {target}: wait for its end."
-            )
+            if not left.is_abandoned:
+                raise ClusterBroken(f"Another run is using {target}: wait for its end.")
+            for host in left.changes.cordons:
+                cleanup.uncordon(api, host, left.changes.token)
         return discover(api, target)
 
 
