@@ -8,12 +8,17 @@ from harness.journals.run_dir import SCHEMA
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProcessExit:
-    """A JVM exited between two times. After a signal, `status` is 128 plus its number."""
+    """A JVM exited between two times. After a signal, `status` is 128 plus its number.
+
+    Attributes:
+        is_deleted: its pod was being deleted or evicted.
+    """
 
     pid: int = 0
     status: int
     from_ns: int
     to_ns: int
+    is_deleted: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -37,6 +37,12 @@ CLUSTER = (
             source="signal(7)",
         ),
         undecided(
+            "Its pod was deleted or evicted by something other than the run, so the run did not "
+            "follow its plan.",
+            "deleted",
+            source="the pod's deletionTimestamp, or its condition DisruptionTarget",
+        ),
+        undecided(
             "A broker exits when its last log directory fails. The disk was full, which is neither "
             "a Kafka defect nor a planned fault.",
             "no-space",
@@ -66,7 +72,7 @@ CLUSTER = (
         ),
         kinds=(
             *("exited", "crashed", "killed", "terminated", "no-space", "container", "unasked"),
-            "registration-timeout",
+            *("registration-timeout", "deleted"),
         ),
     ),
     rule_set(

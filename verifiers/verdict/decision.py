@@ -11,8 +11,10 @@ from harness.journals.verdict_sections import LivenessSection, LongestGap, Timel
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.causes.effects import Effect
+from verifiers.facts.timeline.processes import DELETED
 from verifiers.oracle.causes import MACHINE_CAUSES
 from verifiers.oracle.circumstances import Circumstances
+from verifiers.oracle.rules import undecided
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.versions import version_history
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
@@ -20,6 +22,13 @@ from verifiers.verdict.attempts import counted_faults
 from verifiers.verdict.fault_evidence import evidence_summary
 from verifiers.verdict.findings import finding_of, other_counts
 from verifiers.verdict.rulings import circumstances_of, rule_at_the_time
+
+_EXITS = "broker-ended"
+_UNPLANNED = undecided(
+    "Something other than the run deleted a pod, and perhaps its logs, which may explain this: "
+    "repeat the run.",
+    source="cluster/processes.json of the run",
+)
 
 
 def evaluate_findings(
@@ -40,6 +49,8 @@ def evaluate_findings(
             group: rule_at_the_time(CHECKERS[name].chapter, group, circumstances, run, found)
             for group in found.groups_of(name)
         }
+        if (_EXITS, DELETED) in found.counts and name != _EXITS:
+            rules = {key: _UNPLANNED if r.ruling == "forbidden" else r for key, r in rules.items()}
         findings[name] = finding_of(name, rules, found, loss_causes if name == "lost-write" else ())
     return findings
 

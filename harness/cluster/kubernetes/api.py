@@ -1,6 +1,7 @@
 """Requests to the Kubernetes API server. The official client reads the kubeconfig and logs in."""
 
 import json
+import re
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -19,6 +20,11 @@ Object = dict[str, Any]
 NOT_FOUND, CONFLICT, FORBIDDEN, TOO_MANY_REQUESTS = 404, 409, 403, 429
 TIMEOUT_S = 20.0
 _CONNECTIONS = 32
+_POD_DOWN = re.compile(
+    r"(?i)\b(?:pods?|container|sandbox)\b.*(?:not found|not exist|not running|not ready"
+    r"|host assigned|CONTAINER_\w+ state)|rpc error: code = (?:NotFound|Unknown)"
+)
+"""The messages of the API server, the kubelet and its container runtime."""
 _GROUPS = {
     "statefulsets": "apis/apps/v1",
     "jobs": "apis/batch/v1",
@@ -33,6 +39,14 @@ class ApiError(ClusterBroken):
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.status = status
+
+    @property
+    def is_pod_down(self) -> bool:
+        """Whether `exec` or a port forward failed for that reason.
+
+        The status does not show it: an API server that cannot reach a kubelet returns 500 too.
+        """
+        return self.status in (400, NOT_FOUND, 500) and _POD_DOWN.search(str(self)) is not None
 
 
 def path_of(kind: str, namespace: str | None = None, *names: str) -> str:

@@ -3,7 +3,7 @@
 import base64
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -61,9 +61,9 @@ class ClientAccess:
             properties = self._write("client.properties", javaproperties.dumps(security))
         self.access = Access(bootstrap, properties)
 
-    def require_intact(self) -> None:
+    def require_intact(self, exits_ns: Mapping[int, Sequence[int]]) -> None:
         if self._gateway:
-            self._gateway.require_intact()
+            self._gateway.require_intact(exits_ns)
 
     def close(self) -> None:
         gateway, self._gateway = self._gateway, None

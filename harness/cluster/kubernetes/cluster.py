@@ -124,7 +124,8 @@ class KubernetesCluster(KafkaCluster):
         return self._connection.clients.addresses.get(broker.node_id)
 
     def require_routes(self) -> None:
-        self._connection.clients.require_intact()
+        exits_ns = {n: [each.seen_ns for each in self._watch.exits(n)] for n in self._pod_nodes}
+        self._connection.clients.require_intact(exits_ns)
 
     def quorum(self) -> QuorumState | None:
         def is_unready(broker: Broker) -> bool:

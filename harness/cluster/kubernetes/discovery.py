@@ -226,11 +226,19 @@ def _node_in(api: Api, pod: Object) -> PodNode:
             except ContainerDown as error:
                 # A sidecar may have no shell.
                 problem = error if container is containers[0] else problem
+    if re.search(r"executable file.* not found", str(problem)):
+        raise _lacking(name, "bash")
     raise problem
+
+
+def _lacking(pod: str, tools: str) -> UsageError:
+    return UsageError(f"The image of pod {pod} lacks {tools}, which a run needs: extend the image.")
 
 
 def _read_node(shell: NodeShell, words: Sequence[str], pod: Object, container: Object) -> PodNode:
     name, (file, *arguments) = shell.container.pod, words[words.index("kafka.Kafka") + 1 :]
+    if missing := shell.call("missing_tools").text.split():
+        raise _lacking(name, ", ".join(missing))
     properties = properties_of(shell.call("jvm_read", file).text, arguments)
     properties.setdefault("listeners", "PLAINTEXT://:9092")
     node_id = properties.get("node.id") or properties.get("broker.id", "")

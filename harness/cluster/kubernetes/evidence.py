@@ -96,16 +96,23 @@ class PodEvidence:
             if end.finished_s:
                 from_ns = clock.asked_ns + round(end.finished_s * 1e9) - clock.host_ns
             return ProcessExit(
-                status=end.status, from_ns=min(from_ns, end.seen_ns), to_ns=end.seen_ns
-            )
+                status=end.status, from_ns=min(from_ns, end.seen_ns), to_ns=end.seen_ns,
+                is_deleted=end.is_deleted,
+            )  # fmt: skip
 
         nodes = []
         for node_id, each in self._nodes.items():
             pod, is_running = self._watch.pod(node_id), bool(self._watch.running_container(node_id))
+            exits = list(map(exit_record, self._watch.exits(node_id)))
+            if pod and is_running and (since_ns := self._watch.deleted_ns(pod.uid)):
+                # It is still shutting down.
+                exits.append(
+                    ProcessExit(status=0, from_ns=since_ns, to_ns=asked_ns, is_deleted=True)
+                )
             nodes.append(
                 NodeProcesses(
                     node=node_id, service=each.node.service, kind=each.node.kind,
-                    running=is_running, exits=tuple(map(exit_record, self._watch.exits(node_id))),
+                    running=is_running, exits=tuple(exits),
                     container=ContainerState(running=is_running, error=pod.problem if pod else ""),
                 )
             )  # fmt: skip

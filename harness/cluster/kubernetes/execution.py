@@ -57,7 +57,8 @@ class PodContainer:
 class Execution:
     """A started program. One thread may read while another sends. Methods raise OSError.
 
-    `exit_code` is None until `frames` has ended, and if the program did not start.
+    `exit_code` is None until `frames` has ended, and if the program did not start. `has_ended`
+    stays False if only the connection ended.
     """
 
     def __init__(
@@ -71,6 +72,7 @@ class Execution:
 
         self.exit_code: int | None = None
         self.failure = "the connection ended"
+        self.has_ended = False
         streams = ("stdout", "stderr", *["stdin"] * stdin)
         query = [("container", container.name), *(("command", word) for word in command)]
         query += [(name, "true") for name in streams]
@@ -104,7 +106,7 @@ class Execution:
         causes = status.get("details", {}).get("causes", ())
         codes = (int(each["message"]) for each in causes if each.get("reason") == "ExitCode")
         self.exit_code = 0 if status.get("status") == "Success" else next(codes, None)
-        self.failure = status.get("message", "")
+        self.failure, self.has_ended = status.get("message", ""), True
 
     def send(self, data: bytes) -> None:
         from websockets import ConnectionClosed
@@ -127,7 +129,7 @@ class Refused(ConnectionError):
 
     def __init__(self, error: ApiError) -> None:
         super().__init__(str(error))
-        self.status = error.status
+        self.is_pod_down = error.is_pod_down
 
 
 def _await(work: Coroutine[Any, Any, T]) -> T:

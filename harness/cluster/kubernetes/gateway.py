@@ -13,14 +13,15 @@ import struct
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
+import time
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 from typing import Any
 
 from harness.cluster.kubernetes.advertised import Readdresser
-from harness.cluster.kubernetes.api import FORBIDDEN, Api, path_of, refusal
+from harness.cluster.kubernetes.api import Api, path_of, refusal
 from harness.cluster.protocol.broker_socket import verifying_context
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
@@ -29,10 +30,10 @@ LOOPBACK = "127.0.0.1"
 _SIZE, _REQUEST = struct.Struct(">i"), struct.Struct(">hhi")
 _DATA = b"\0"
 _CHUNK_BYTES = 256 * 1024
-_REFUSALS = (401, FORBIDDEN, 429, 502, 503, 504)
-"""The responses that concern the API server. The others mean that the pod does not run."""
 _FLUSH_S = 2.0
-_BROKEN = "broken: "
+_BROKEN, _CUT = "broken: ", "cut: "
+_EXIT_NS = 10 * 10**9
+"""If a broker exits while a client sends, a reset may overtake the tunnel's close frame."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,9 +70,13 @@ class Gateway:
             node_id: (LOOPBACK, port) for node_id, port in json.loads(line)
         }
 
-    def require_intact(self) -> None:
-        """Raise ClusterBroken if clients lost connections that no fault explains."""
-        broken = [line for line in self._error_lines() if line.startswith(_BROKEN)]
+    def require_intact(self, exits_ns: Mapping[int, Sequence[int]]) -> None:
+        """Raise ClusterBroken if clients lost connections that no exit of a broker explains."""
+        lines = self._error_lines()
+        broken = [line for line in lines if line.startswith(_BROKEN)]
+        for node_id, at_ns in (json.loads(e[len(_CUT) :]) for e in lines if e.startswith(_CUT)):
+            if all(abs(at_ns - each) > _EXIT_NS for each in exits_ns.get(node_id, ())):
+                broken.append(f"a tunnel to broker {node_id} was cut")
         if broken or self._process.poll() is not None:
             reason = broken[0].removeprefix(_BROKEN) if broken else self.last_error()
             raise ClusterBroken(
@@ -113,8 +118,9 @@ class _Server:
         try:
             tunnel = await connect(**self._api.websocket(path, [("ports", str(target.port))]))
         except InvalidStatus as error:
-            if (status := error.response.status_code) in _REFUSALS:
-                _report(f"{_BROKEN}{refusal(status, bytes(error.response.body))}")
+            refused = refusal(error.response.status_code, bytes(error.response.body))
+            if not refused.is_pod_down:
+                _report(f"{_BROKEN}{refused}")
         except (OSError, WebSocketException) as error:
             _report(f"{_BROKEN}{error!r}")
         else:
@@ -132,7 +138,9 @@ class _Server:
         # asyncio speaks TLS only over a socket.
         near, far = socket.socketpair()
         sent, received = await asyncio.open_connection(sock=far)
-        pumps = map(asyncio.create_task, (_pump_in(tunnel, received), _pump_out(sent, tunnel)))
+        pumps = map(
+            asyncio.create_task, (_pump_in(target, tunnel, received), _pump_out(sent, tunnel))
+        )
         tasks = list(pumps)
         try:
             responses, broker = await asyncio.open_connection(
@@ -195,9 +203,9 @@ async def _write_frame(writer: asyncio.StreamWriter, content: bytes) -> bool:
     return False
 
 
-async def _pump_in(tunnel: Any, writer: asyncio.StreamWriter) -> None:  # noqa: ANN401 (as above)
+async def _pump_in(target: BrokerPort, tunnel: Any, writer: asyncio.StreamWriter) -> None:  # noqa: ANN401 (as above)
     """The first frame of each channel has only the port. Channel 1 reports a refusal."""
-    from websockets import ConnectionClosed
+    from websockets import CloseCode, ConnectionClosed
 
     with suppress(ConnectionClosed, OSError):
         has_begun = False
@@ -206,6 +214,8 @@ async def _pump_in(tunnel: Any, writer: asyncio.StreamWriter) -> None:  # noqa: 
                 writer.write(frame[1:] if has_begun else frame[3:])
                 has_begun = True
                 await writer.drain()
+    if tunnel.close_code == CloseCode.ABNORMAL_CLOSURE:
+        _report(f"{_CUT}{[target.node_id, time.monotonic_ns()]}")
     writer.close()
 
 

@@ -3,11 +3,11 @@
 import shlex
 import threading
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
-from harness.cluster.kubernetes.api import FORBIDDEN
 from harness.cluster.kubernetes.execution import STDOUT, Execution, PodContainer, Refused
 from harness.core.errors import ClusterBroken
 
@@ -48,7 +48,7 @@ class NodeShell:
                 return output or self._call_in_new_shell(line)
             except OSError as error:
                 self._drop()
-                is_down = isinstance(error, Refused) and error.status != FORBIDDEN
+                is_down = isinstance(error, Refused) and error.is_pod_down
                 raise (ContainerDown if is_down else ClusterBroken)(
                     f"Cannot run bash in pod {self.container.pod}: {error}"
                 ) from error
@@ -64,15 +64,16 @@ class NodeShell:
         if output := self._exchange(shell, f"{functions}:") and self._exchange(shell, line):
             return output
         self._drop()
-        raise ContainerDown(f"Cannot run bash in pod {self.container.pod}: {shell.failure}")
+        raise (ContainerDown if shell.has_ended else ClusterBroken)(
+            f"Cannot run bash in pod {self.container.pod}: {shell.failure}"
+        )
 
     def _exchange(self, shell: Execution, line: str) -> Output | None:
         """Return None if the shell has ended."""
         asked_ns, printed = time.monotonic_ns(), b""
-        try:
+        # The frames that have arrived show why the connection is closed.
+        with suppress(ConnectionError):
             shell.send(f'{line} </dev/null\necho "{self._end}$?."\n'.encode())
-        except ConnectionError:
-            return None
         for source, part in shell.frames(silence_s=_SILENCE_S):
             printed += part if source == STDOUT else b""
             text, end, status = printed.decode(errors="replace").rpartition(self._end)

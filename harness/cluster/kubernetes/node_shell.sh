@@ -58,6 +58,13 @@ log_folders() (
     done
 )
 
+# Prints the programs that these functions and the copy of the segments need, but lack.
+missing_tools() {
+    local name clock=date
+    [[ $EPOCHREALTIME ]] && clock=
+    for name in cat ls sh sleep stat tar $clock; do type -P "$name" >/dev/null || echo "$name"; done
+}
+
 wall_clock() { echo "${EPOCHREALTIME:-$(date +%s.%N)}"; }
 
 # probe HOST PORT SECONDS PROTOCOL: sends ApiVersions. A TLS listener responds by closing.

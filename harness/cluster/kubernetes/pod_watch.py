@@ -29,6 +29,7 @@ class ContainerExit:
     status: int
     finished_s: float | None
     seen_ns: int
+    is_deleted: bool
 
 
 class PodWatch:
@@ -142,13 +143,14 @@ class PodWatch:
                 self._note_gone(node_id, before["metadata"]["uid"], now_ns)
             if "deletionTimestamp" in pod["metadata"]:
                 self._deleted_ns.setdefault(uid, now_ns)
-            self._note_containers(node_id, uid, self._status_in(pod), now_ns)
+            self._note_containers(node_id, pod, now_ns)
             self._pods[node_id] = pod
             if is_gone:
                 self._note_gone(node_id, uid, now_ns)
                 del self._pods[node_id]
 
-    def _note_containers(self, node_id: int, uid: str, status: Object, now_ns: int) -> None:
+    def _note_containers(self, node_id: int, pod: Object, now_ns: int) -> None:
+        uid, status = pod["metadata"]["uid"], self._status_in(pod)
         containers = self._containers.setdefault(node_id, {})
         for state in (status.get("lastState", {}), status.get("state", {})):
             if "running" in state:
@@ -159,6 +161,7 @@ class PodWatch:
                 containers[name] = ContainerExit(
                     pod_uid=uid, status=ended["exitCode"], seen_ns=now_ns,
                     finished_s=finished and datetime.fromisoformat(finished).timestamp(),
+                    is_deleted=uid in self._deleted_ns or _is_disrupted(pod),
                 )  # fmt: skip
 
     def _note_gone(self, node_id: int, uid: str, now_ns: int) -> None:
@@ -167,5 +170,13 @@ class PodWatch:
         containers = self._containers.get(node_id, {})
         for name in [name for name, end in containers.items() if end is None]:
             containers[name] = ContainerExit(
-                pod_uid=uid, status=_KILLED, finished_s=None, seen_ns=now_ns
+                pod_uid=uid, status=_KILLED, finished_s=None, seen_ns=now_ns, is_deleted=True
             )
+
+
+def _is_disrupted(pod: Object) -> bool:
+    """The kubelet ends a pod without deleting it if its node is short of memory, or shuts down."""
+    conditions = pod.get("status", {}).get("conditions", ())
+    return any(
+        (each["type"], each["status"]) == ("DisruptionTarget", "True") for each in conditions
+    )

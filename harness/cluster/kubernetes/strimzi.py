@@ -7,7 +7,7 @@ certificates, upgrading Kafka, and deleting a node with its storage.
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 
-from harness.cluster.kubernetes.api import ApiError, Object, path_of
+from harness.cluster.kubernetes.api import FORBIDDEN, NOT_FOUND, ApiError, Object, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
 from harness.cluster.kubernetes.pod_watch import PodWatch
@@ -31,7 +31,7 @@ class Strimzi:
     def roll(self, pods: Sequence[Pod]) -> Callable[[], bool]:
         self._request([self._path_of(pod) for pod in pods], _ROLL)
         old = {pod.uid for pod in pods}
-        return lambda: self._is_complete(lambda pod: pod.uid not in old)
+        return _patient(lambda: self._is_complete(lambda pod: pod.uid not in old))
 
     def renew_ca(self) -> Callable[[], bool]:
         path = path_of("secrets", self._found.namespace, f"{self._found.name}-cluster-ca-cert")
@@ -50,7 +50,7 @@ class Strimzi:
                 lambda pod: pod.annotations.get(_POD_GENERATION) == new
             )
 
-        return is_complete
+        return _patient(is_complete)
 
     def upgrade(self, version: str) -> Callable[[], bool]:
         before = self._kafka()
@@ -76,7 +76,7 @@ class Strimzi:
                 lambda pod: pod.annotations.get(_POD_VERSION) == version
             )
 
-        return is_complete
+        return _patient(is_complete)
 
     def delete_with_volumes(self, pod: Pod) -> None:
         self._request([self._path_of(pod)], _DELETE)
@@ -139,6 +139,20 @@ class Strimzi:
 
     def _path_of(self, pod: Pod) -> str:
         return path_of("pods", self._found.namespace, pod.name)
+
+
+def _patient(is_complete: Callable[[], bool]) -> Callable[[], bool]:
+    """The operator continues while the API server fails, so the run must keep following it."""
+
+    def check() -> bool:
+        try:
+            return is_complete()
+        except ApiError as error:
+            if error.status in (FORBIDDEN, NOT_FOUND):
+                raise
+            return False
+
+    return check
 
 
 def _is_current(kafka: Object) -> bool:

@@ -24,9 +24,10 @@ def broker_ended(node_exits: DataFrame) -> DataFrame:
 
     Kinds: `exited` (any status), `crashed` (SIGSEGV, SIGABRT or similar), `killed` (SIGKILL),
     `terminated` (SIGTERM, SIGINT or SIGHUP), `no-space` (exited after logging a full disk),
-    `registration-timeout` (exited after it could not register with the quorum or ZooKeeper) and
-    `container` (the whole container stopped). time_ns is the latest possible exit time, and `said`
-    holds the errors that the node logged before it.
+    `registration-timeout` (exited after it could not register with the quorum or ZooKeeper),
+    `deleted` (its pod was deleted or evicted) and `container` (the whole container stopped).
+    time_ns is the latest possible exit time, and `said` holds the errors that the node logged
+    before it.
 
     Source: the supervisor's record of exit statuses; KIP-112.
     """

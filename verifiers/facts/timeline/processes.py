@@ -11,9 +11,17 @@ from harness.journals.faults import RecordedFault
 from harness.journals.processes import PROCESSES, ContainerState
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.disk_exits import may_exit
-from verifiers.run_folder.broker_logs import logged_ms, open_log_bytes, rounding_ns, utc_offset_of
+from verifiers.run_folder.broker_logs import (
+    entries_with,
+    logged_ms,
+    open_log_bytes,
+    rounding_ns,
+    utc_offset_of,
+)
 from verifiers.run_folder.folder import RunInput
 
+DELETED = "deleted"
+_SIGNAL = "Terminating process due to signal"
 _Row = dict[str, Any]
 _BY_A_SIGNAL = 128
 _KILL = _BY_A_SIGNAL + 9
@@ -73,6 +81,9 @@ def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
             kind = _kind(1 if was_exiting else status, None if is_planned else last_error)
             if kind == "exited" and (line := _registration_timeout(own)):
                 kind, last_error = "registration-timeout", line
+            # Strimzi's `tini -e 143` hides the signal, for example that of a liveness probe.
+            is_hidden = status == 0 and _was_signalled(log, clock, started_ns, end.to_ns)
+            kind = DELETED if end.is_deleted else "terminated" if is_hidden else kind
             rows.append({**known, **span, "kind": kind, "status": status, "said": last_error})
         container = node.container
         entire_run = {**known, "from_ns": run.origin_ns, "to_ns": document.asked_ns}
@@ -185,6 +196,12 @@ def _kind(status: int, last_error: str | None) -> str:
     if last_error is not None and _NO_SPACE in last_error:
         return "no-space"
     return "crashed" if status > _BY_A_SIGNAL else "exited"
+
+
+def _was_signalled(log: Path, clock: BrokerClock, since_ns: int, to_ns: int) -> bool:
+    lines = entries_with(_SIGNAL, log) if log.is_file() else ()
+    spans = (clock.span_ns(logged_ms(line, utc_offset_of(log)) or 0) for line in lines)
+    return any(at and since_ns < at[1] and at[0] <= to_ns + rounding_ns(log) for at in spans)
 
 
 def _registration_timeout(errors: Sequence[tuple[str, str]]) -> str | None:
