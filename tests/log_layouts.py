@@ -19,6 +19,11 @@ def _strimzi_4(time, level, message, logger, trace):
     return f"{time[:-4]} {level:<5} [io-[1]] {logger.rpartition('.')[2]}:42 - {message}\n{trace}"
 
 
+def _confluent(time, level, message, logger, trace):
+    fields = "app=kafka, clusterId=confluent, server=0"
+    return f"[{level}] {time} [main] {logger} info - {fields} - {message}\n{trace}"
+
+
 def _iso(time):
     return f"{time.replace(' ', 'T').replace(',', '.')}Z"
 
@@ -51,6 +56,7 @@ def _logstash(time, level, message, logger, trace):
 LAYOUTS = {
     "strimzi-3": _strimzi_3,
     "strimzi-4": _strimzi_4,
+    "confluent": _confluent,
     "json": _json_layout,
     "json-indented": partial(_json_layout, indent=2),
     "json-in-one-line": partial(_json_layout, end=""),

@@ -1,69 +1,92 @@
-"""Removes other people's topics, ACLs and credentials from the server log of a shared cluster."""
+"""Reduces the server log of a shared cluster to what is known to be Kafka's or the run's own.
+
+kafka_words.txt has the words of Kafka's messages, in lower case and with 0 for each number. A word
+that the verifier looks for must be in it.
+"""
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from functools import cache
+from pathlib import Path
 
+from harness.core.kafka.log_layouts import in_default_layout
 from harness.core.secrets.masking import MASKS
 
-OTHER_TOPIC = "<other-topic>"
-_HEAD = re.compile(r"\[?\d{4}-\d\d-\d\d[ T]\d|(?:, )?\{")
+OTHER = "<other>"
+_HEAD = re.compile(r"(?:\[[A-Z]+\] |\[)?\d{4}-\d\d-\d\d[ T]\d|(?:, )?\{")
 """The start of an entry, in each layout of `harness.core.kafka.log_layouts`."""
 _SEVERE = re.compile(r"\b(?:WARN|ERROR|FATAL)\b")
-_TRACE = re.compile(r"\s+at |\s+\.\.\. |\s*(?:Caused by|Suppressed): |[\w.$]+(?:Exception|Error)\b")
+_FRAME = re.compile(r"\s+at [\w$.<>/@-]+\([\w$.: ]*\)|\s+\.\.\. \d+ more")
+_THROWN = re.compile(r"\s*(?:Caused by|Suppressed): |[\w.$]+(?:Exception|Error)\b")
 _SECURITY = re.compile(
     r"(?i)authorizer|\bacl|acl(?:s|publisher|control|binding)|accesscontrol|scram|principal"
     r"|delegationtoken|clientquota|config values:|configrecord|new configuration|login"
 )
-_CLIENTS = re.compile(
-    r"(?i)\b(?:group|member)(?:ids?|s)?\b|transactional.?id\b(?!.*'s state is)|client.?id"
+_CLIENTS = re.compile(r"(?i)\b(?:group|member)(?:ids?|s)?\b|transactional.?id\b|client.?id")
+_CLASS = r"(?:[a-z]\w*\.)*[A-Z][\w$]*|state\.change\.logger|kafka\.\w+\.logger"
+_LOGGER = re.compile(rf" \((?:{_CLASS})\)(?= \[.*\]$|$)|(?<=\]) (?:{_CLASS}):[-?\d]* - ")
+_TIME = re.compile(r"\[?\d{4}-\d\d-\d\d[ T][\d:,.Z+-]+")
+_PRIVATE = re.compile(
+    r"""((?i:password|secret|token|jaas\.config)[\w.]*\\?["']?\s*[=:]\s*|User:"""
+    r"|\b(?!Vote)\w*(?:Request|Response)(?:Data|Header)?\().*"
+    r"|(?:[0-9a-f]{0,4}:){3,}[0-9a-f]{1,4}"
 )
-"""The verifier needs a rejected commit's entry, which has a transactional id and its state."""
-_KAFKA_WORDS = """
-    access as at attempt broker candidate clean closing completed connection controller
-    coordinator corrupt data device dir directory disk down due election end epoch error
-    exception failed fault fetch file follower for found from handlers high in index input
-    invalid is kafka leader load loading log logs marker memory messages metadata of offline
-    offset offsets on partition process produce quorum quota range read received recovered
-    registered replica replicas request resigned result segment server serving share shutdown
-    signal space starting state stopped stopping system task terminating the thread timeout to
-    topic transaction transactions transition truncating truncation txn unknown watermark with
-"""
-"""Words of the messages that the verifier parses. A topic with such a name is masked only where it
-cannot be the word."""
-_SECRETS = re.compile(
-    r"""(?i)((?:password|secret|token|jaas\.config)[\w.]*\\?["']?\s*[=:]\s*).*|(User:)[^\s"]+"""
+"""Their numbers would remain: a secret, a principal, the body of a request, an IPv6 address."""
+_WORD = re.compile(r"[\w$](?:[\w.$-]*[\w$])?")
+_OF_JAVA = re.compile(
+    r"(?:org\.apache|kafka|javax?|scala)(?:\.[a-z]\w*)*\.[A-Z][\w$.]*|\w+(?:Exception|Error)"
 )
-_WORDS = re.compile(r"[\w.-]+")
-_SUFFIX = re.compile(r"(?:-\d+)?(?:\.[0-9a-f]{32}-(?:delete|future|stray))?[.-]*$")
+_SUFFIX = re.compile(r"-\d+(?:\.[0-9a-f]{32}-(?:delete|future|stray))?$")
 
 
 def without_other_entries(
-    lines: Iterable[str], *, own: Collection[str], others: Collection[str]
+    lines: Iterable[str], *, own: Collection[str], others: Collection[str], run_id: str = ""
 ) -> Iterator[str]:
-    """Yield the entries that the verifier may need.
+    """Yield the entries that the verifier may need, with `OTHER` for each word that is unknown.
 
-    Entries about security or only about `others` are left out, unless they are warnings or errors.
-    If there are `others`, so are those about groups and clients. So is whatever a start script
-    prints, which may be the whole configuration.
+    The run's own words are its topics `own`, and the ids with its `run_id`. Entries about security,
+    or only about other clients or the topics `others`, are left out unless they are warnings or
+    errors. So is whatever a start script prints, which may be the whole configuration.
     """
-    own, others = frozenset(own), frozenset(others)
+    own, others = frozenset(own), frozenset(others) - _kafka_words()
+
+    def is_own(word: str) -> bool:
+        return _names(word, own) or bool(run_id and run_id[:8] in word)
+
+    def replaced(match: re.Match[str]) -> str:
+        word = match[0]
+        is_kafkas = re.sub(r"\d+", "0", word).lower() in _kafka_words() or _OF_JAVA.fullmatch(word)
+        return word if is_own(word) or (is_kafkas and not _names(word, others)) else OTHER
+
+    def masked(text: str) -> str:
+        return _WORD.sub(replaced, _PRIVATE.sub(lambda match: f"{match[1] or ''}…", text))
+
     for head, *rest in _entries(lines):
-        # An entry in JSON may have its level and its message in later lines.
-        is_json = head.lstrip(", ").startswith("{")
-        text = "".join([head, *rest]) if is_json else head
-        is_severe = _SEVERE.search(text) is not None
-        if _SECURITY.search(text) and not is_severe:
+        start = time.end() if (time := _TIME.match(head)) else 0
+        logger = _LOGGER.search(head, start)
+        before, after = logger.span() if logger else (len(head), len(head))
+        kept = [head[:start], masked(head[start:before]), head[before:after], masked(head[after:])]
+        words = _WORD.findall(head)
+        is_of_clients = others and OTHER in "".join(kept) and _CLIENTS.search(head)
+        is_of_others = is_of_clients or any(_names(word, others) for word in words)
+        is_private = _SECURITY.search(head) or (is_of_others and not any(map(is_own, words)))
+        if is_private and not _SEVERE.search(head):
             continue
-        text = text if is_json else "".join([head, *filter(_TRACE.match, rest)])
-        masked = _masked(text, others)
-        names_own = any(_topic_of(word, own) for word in _WORDS.findall(text))
-        is_of_others = masked != text or (others and _CLIENTS.search(text))
-        if is_severe or names_own or not is_of_others:
-            # A mask up to the end of a line would break JSON.
-            yield MASKS.apply(_SECRETS.sub(_hidden, masked) if not is_json else _in_json(masked))
+        for line in rest:
+            if frame := _FRAME.match(line):
+                kept.append(f"{frame[0]}\n")
+            elif _THROWN.match(line):
+                kept.append(masked(line))
+        yield MASKS.apply("".join(kept))
 
 
 def _entries(lines: Iterable[str]) -> Iterator[list[str]]:
+    """Strimzi's layouts stay, because only they show that a time lacks its milliseconds."""
+    for entry in _split(lines):
+        yield from [entry] if entry[0][0].isdigit() else _split(in_default_layout(entry))
+
+
+def _split(lines: Iterable[str]) -> Iterator[list[str]]:
     entry: list[str] = []
     for line in lines:
         if _HEAD.match(line):
@@ -74,33 +97,11 @@ def _entries(lines: Iterable[str]) -> Iterator[list[str]]:
     yield from filter(None, [entry])
 
 
-def _hidden(match: re.Match[str]) -> str:
-    return f"{match[1] or match[2]}[hidden]"
+def _names(word: str, topics: frozenset[str]) -> bool:
+    """Return whether a word is a topic, one of its partitions or the folder of one."""
+    return word in topics or _SUFFIX.sub("", word) in topics
 
 
-def _in_json(text: str) -> str:
-    def of_string(match: re.Match[str]) -> str:
-        return f'"{_SECRETS.sub(_hidden, match[1])}"'
-
-    return re.sub(r'"((?:[^"\\]|\\.)*)"', of_string, text)
-
-
-def _topic_of(word: str, topics: frozenset[str]) -> str | None:
-    """Return the topic that a word names by itself, as a partition or as a directory."""
-    return next((each for each in (word, _SUFFIX.sub("", word, 1)) if each in topics), None)
-
-
-def _masked(text: str, others: frozenset[str]) -> str:
-    def mask(match: re.Match[str]) -> str:
-        word, before = match[0], text[max(0, match.start() - 12) : match.start()]
-        if (topic := _topic_of(word, others)) is None:
-            return word
-        # A topic may be named like a word of Kafka's messages, such as "state" or "leader".
-        is_prose = before.endswith(" ") and text[match.end() : match.end() + 1] in " \n=("
-        is_named = re.search(r"(?i)topics?:? $|, $", before)
-        if is_prose and not is_named and topic.lower() in _KAFKA_WORDS.split():
-            return word
-        is_key = topic.isalpha() and text[match.end() : match.end() + 2].startswith(("=", '":'))
-        return word if is_key and "topic" not in text.lower() else OTHER_TOPIC + word[len(topic) :]
-
-    return _WORDS.sub(mask, text) if others else text
+@cache
+def _kafka_words() -> frozenset[str]:
+    return frozenset(Path(__file__).with_name("kafka_words.txt").read_text("utf-8").split())

@@ -1,6 +1,6 @@
 """Converts a node's log to Kafka's default layout, `[%d] %p %m (%c)%n`, which all readers expect.
 
-The other layouts are Strimzi's two, and JSON: Log4j's JsonLayout, ECS and Logstash.
+The other layouts are Strimzi's two, Confluent's, and JSON: Log4j's JsonLayout, ECS and Logstash.
 """
 
 import json
@@ -10,20 +10,24 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-MAY_NEED_CONVERSION = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d|(?:, )?\{")
+MAY_NEED_CONVERSION = re.compile(rb"(?:\[[A-Z]+\] )?\d{4}-\d\d-\d\d[ T]\d|(?:, )?\{")
 """Matches the start of an entry in any layout that `in_default_layout` converts."""
 WITHOUT_MILLISECONDS = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d +[A-Z]")
 """Matches the start of an entry whose converted time is the last millisecond of its second."""
 
-_HEAD = (
-    r"(?P<time>\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?P<fraction>[,.]\d+)?(?:Z|[+-]\d\d:?\d\d)?)"
-    r" +(?P<level>TRACE|DEBUG|INFO|WARN|ERROR|FATAL) +"
-)
+_TIME = r"(?P<time>\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?P<fraction>[,.]\d+)?(?:Z|[+-]\d\d:?\d\d)?)"
+_LEVEL = r"(?P<level>TRACE|DEBUG|INFO|WARN|ERROR|FATAL)"
+_HEAD = rf"{_TIME} +{_LEVEL} +"
 _PATTERNS = (
     # Strimzi since Kafka 4.0: %d{yyyy-MM-dd HH:mm:ss} %-5p [%t] %c{1}:%L - %m%n
     re.compile(rf"{_HEAD}\[.*?\] (?P<logger>[\w$.]+):[-?\d]* - (?P<message>.*)"),
     # Strimzi before: %d{ISO8601} %p %m (%c) [%t]%n
     re.compile(rf"{_HEAD}(?P<message>.*) \((?P<logger>[\w$.]+)\) \[.*\]$"),
+    # Confluent for Kubernetes: [%p] %d [%t] %c %M - %m%n, with optional fields before the message.
+    re.compile(
+        rf"\[{_LEVEL}\] {_TIME} \[.*?\] (?P<logger>[\w$.]+) \S+ - "
+        r"(?:app=\S+(?: \w+=\S+)* - )?(?P<message>.*)"
+    ),
 )
 _FIRST_OF_SEVERAL_LINES = re.compile(rf"{_HEAD}(?P<message>.*)")
 _JSON_START = re.compile(r"(?:, )?\{(?:\s*$| ?\")")
@@ -51,7 +55,7 @@ def in_default_layout(lines: Iterable[str]) -> Iterator[str]:
                 pending = [line]
             else:
                 yield from _of_json(line)
-        elif match := _PATTERNS[0].match(text) or _PATTERNS[1].match(text):
+        elif match := next(filter(None, (each.match(text) for each in _PATTERNS)), None):
             has_logger_last = match.re is _PATTERNS[1]
             yield _of_pattern(match, f" ({match['logger']})")
         elif has_logger_last and (match := _FIRST_OF_SEVERAL_LINES.match(text)):
