@@ -17,7 +17,7 @@ inter.broker.listener.name=REPLICATION
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,REPLICATION:PLAINTEXT,CLIENT:SASL_PLAINTEXT
 listener.name.client.sasl.enabled.mechanisms=PLAIN
 listener.name.client.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
-required user_tester=\\"{PASSWORD}\\";
+required user_tester=\\"{PASSWORD}\\" user_limited=\\"{PASSWORD}\\";
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:tester;User:ANONYMOUS
 listeners=$LISTENERS
@@ -29,7 +29,7 @@ broker.session.timeout.ms=6000
 replica.lag.time.max.ms=5000
 metadata.log.max.record.bytes.between.snapshots=4096
 """
-_CLIENT = f"""
+CLIENT = f"""
 security.protocol=SASL_PLAINTEXT
 sasl.mechanism=PLAIN
 sasl.username=tester
@@ -49,6 +49,25 @@ def combined(namespace, image):
     variables = {"ROLES": "broker,controller", "LISTENERS": f"{_CONTROLLER},{_BROKER}"}
     brokers = _stateful_set(namespace, "kafka", image, 3, {"VOTERS": voters, **variables})
     return [*_shared(namespace), *brokers]
+
+
+def with_existing_claim(namespace, image):
+    """A controller, and one broker on a claim that no template creates."""
+    shared = {"VOTERS": f"300@quorum-0.quorum.{namespace}.svc:9090"}
+    controller = {"ROLES": "controller", "LISTENERS": _CONTROLLER, "FIRST_ID": "300", **shared}
+    broker = {"ROLES": "broker", "LISTENERS": _BROKER, **shared}
+    service, brokers = _stateful_set(namespace, "kafka", image, 1, broker)
+    spec = brokers["spec"]
+    claim = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        **spec["volumeClaimTemplates"].pop(),
+    }
+    claim["metadata"] = {"name": "existing", "namespace": namespace}
+    volume = {"name": "data", "persistentVolumeClaim": {"claimName": "existing"}}
+    spec["template"]["spec"]["volumes"].append(volume)
+    quorum = _stateful_set(namespace, "quorum", image, 1, controller, is_kept=False)
+    return [*_shared(namespace), claim, *quorum, service, brokers]
 
 
 def without_volumes(namespace, image):
@@ -100,7 +119,7 @@ def _shared(namespace):
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}},
         {
-            "apiVersion": "v1", "kind": "Secret", "stringData": {"client.properties": _CLIENT},
+            "apiVersion": "v1", "kind": "Secret", "stringData": {"client.properties": CLIENT},
             "metadata": {"name": "kafka-chaos", "namespace": namespace},
         },
         {

@@ -2,13 +2,14 @@
 
 import json
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import yaml
 
 from harness.core.deployment.pods import CONSENT_LABEL
 from tests.kubernetes import clusters
-from tests.kubernetes.checks import administer, files_with, leftovers, scenario
+from tests.kubernetes.checks import administer, await_event, files_with, leftovers, scenario
 from tests.kubernetes.system import CHECKOUT
 
 LEADER = "leader_of"
@@ -122,6 +123,47 @@ def test_other_topics_need_a_flag_are_protected_and_stay_out_of_the_run_folder(u
     assert {reason["code"] for reason in verdict["reason_details"]} == {"fault-failed"}
     assert files_with(user.store, "planted", "58215821", "User:tester") == set()
     assert leftovers(user) == ["topic planted-topic"]
+
+
+@pytest.mark.usefixtures("tenant")
+def test_a_topic_that_acls_hide_refuses_the_run_even_with_the_flag(user, tmp_path):
+    administer(
+        user,
+        """
+grants = [(ResourceType.TOPIC, "kafka-chaos", ResourcePatternType.PREFIXED),
+          (ResourceType.BROKER, "kafka-cluster", ResourcePatternType.LITERAL)]
+acls = [AclBinding(*each, "User:limited", "*", AclOperation.ALL, AclPermissionType.ALLOW) for each in grants]
+for created in admin.create_acls(acls).values():
+    created.result()
+""",  # noqa: E501
+    )
+    (config := tmp_path / "limited.properties").write_text(
+        clusters.CLIENT.replace("tester", "limited")
+    )
+    plan = scenario(tmp_path, ("volume_loss", LEADER, 1))
+    claims = user.kubectl("get", "pvc", "--output=jsonpath={..uid}")
+
+    for flags in ((), ("--allow-other-topics",)):
+        done, _ = user.run(plan, "--client-config", config, *flags)
+
+        assert done.returncode == 2
+        assert "topics that Kafka does not show to the run's user" in done.stderr
+    assert user.kubectl("get", "pvc", "--output=jsonpath={..uid}") == claims
+    assert files_with(user.store, "planted") == set()
+    assert leftovers(user) == ["topic planted-topic"]
+
+
+def test_a_pod_that_someone_else_deletes_is_no_finding(user, tmp_path):
+    plan = scenario(tmp_path, ("broker_pause", "id(0)", 8), duration="40s")
+    with ThreadPoolExecutor(1) as executor:
+        run = executor.submit(user.run, plan)
+        await_event(user, "healed")
+        user.kubectl("delete", "pod", "kafka-1", "--wait=false")
+        _, verdict = run.result()
+
+    assert verdict["verdict"] == "UNKNOWN"
+    assert verdict["anomalies"]["broker-ended"]["kinds"] == {"deleted": 1}
+    assert leftovers(user) == []
 
 
 @pytest.fixture
