@@ -1,6 +1,7 @@
 """The connections to Kubernetes, against a small API server on loopback."""
 
 import asyncio
+import gc
 import json
 import shutil
 import socket
@@ -8,16 +9,20 @@ import subprocess
 import threading
 import time
 from contextlib import closing, suppress
+from dataclasses import replace
 
 import pytest
 from aiohttp import web
 
 from harness.cluster.kubernetes import discovery
-from harness.cluster.kubernetes.api import Api
+from harness.cluster.kubernetes.api import Api, ApiError
 from harness.cluster.kubernetes.execution import PodContainer
 from harness.cluster.kubernetes.gateway import BrokerPort, Gateway
 from harness.cluster.kubernetes.node_shell import ContainerDown, NodeShell
+from harness.cluster.kubernetes.pod_watch import PodWatch
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.wait import wait_until
+from tests.unit.fake_kubernetes import Cluster, pod
 
 POD_IS_DOWN = [
     (404, 'pods "main-0" not found'),
@@ -193,14 +198,154 @@ def shell_with(folder):
 
 
 def test_an_image_without_a_tool_is_refused_before_anything_begins(server, api, tmp_path):
-    pod = {"metadata": {"name": "main-0", "namespace": "kafka"}}
-    pod["spec"] = {"containers": [{"name": "kafka"}]}
+    found = {"metadata": {"name": "main-0", "namespace": "kafka"}}
+    found["spec"] = {"containers": [{"name": "kafka"}]}
     for name in ("cat", "ls", "sh", "sleep"):
         (tmp_path / name).symlink_to(shutil.which(name))
 
     server.handler = shell_with(tmp_path)
     with pytest.raises(UsageError, match="main-0 lacks stat, tar,"):
-        discovery._node_in(api, pod)
+        discovery._node_in(api, found)
     server.handler = ending_with('exec: "bash": executable file not found in $PATH')
     with pytest.raises(UsageError, match="main-0 lacks bash,"):
-        discovery._node_in(api, pod)
+        discovery._node_in(api, found)
+
+
+def test_only_a_read_is_repeated_after_retry_after(server, api):
+    methods = []
+
+    async def throttling(request):
+        methods.append(request.method)
+        if methods.count(request.method) == 1:
+            return web.json_response({}, status=429, headers={"Retry-After": "0"})
+        return web.json_response({"kind": "Kafka"})
+
+    server.handler = throttling
+
+    assert api.get("/kafka") == {"kind": "Kafka"}
+    with pytest.raises(ApiError, match="429"):
+        api.send("POST", "/eviction", {"kind": "Eviction"})
+    assert methods == ["GET", "GET", "POST"]
+
+
+def test_a_patch_can_remove_an_annotation(server, api):
+    received = []
+
+    async def handler(request):
+        received.append((request.content_type, await request.json()))
+        return web.json_response({})
+
+    server.handler = handler
+
+    api.annotate("/pod", "name", None)
+
+    patch = {"metadata": {"annotations": {"name": None}}}
+    assert received == [("application/merge-patch+json", patch)]
+
+
+@pytest.mark.parametrize("failure", ["silence", "gone"])
+def test_a_watch_recovers(server, api, tmp_path, monkeypatch, failure):
+    monkeypatch.setattr("harness.cluster.kubernetes.api._RENEW_S", 1)
+    monkeypatch.setattr("harness.cluster.kubernetes.api.TIMEOUT_S", 1.0)
+    first, versions, lists = pod(0, "data"), [], []
+    first["metadata"]["resourceVersion"] = "9"
+
+    async def handler(request):
+        if "watch" not in request.query:
+            lists.append(request)
+            version = str(len(lists))
+            return web.json_response({"metadata": {"resourceVersion": version}, "items": [first]})
+        versions.append(request.query["resourceVersion"])
+        await (response := web.StreamResponse()).prepare(request)
+        gone = {"type": "ERROR", "object": {"code": 410, "reason": "Expired", "message": "old"}}
+        event = {"type": "DELETED", "object": first} if len(versions) == 2 else gone
+        if len(versions) == 2 or (failure, len(versions)) == ("gone", 1):
+            await response.write(json.dumps(event).encode() + b"\n")
+        return await asyncio.Future()
+
+    server.handler = handler
+
+    with closing(PodWatch(replace(Cluster(tmp_path).found, api=api))) as watch:
+        wait_until(lambda: watch.deleted_ns("uid-0"), timeout_s=60, what="the deletion")
+
+    assert versions[:2] == ["1", "2" if failure == "gone" else "1"]
+
+
+def test_a_log_is_read_by_lines(server, api):
+    async def handler(request):
+        await (response := web.StreamResponse()).prepare(request)
+        for part in (b"one\ntw", b"o\nthree"):
+            await response.write(part)
+        return response
+
+    server.handler = handler
+
+    assert list(api.follow("/log")) == [b"one", b"two", b"three"]
+
+
+async def with_login(request):
+    return web.json_response({"login": request.headers.get("Proxy-Authorization")})
+
+
+def test_a_proxy_gets_the_login_in_its_url(server):
+    server.handler = with_login
+    server.configure(**{"proxy-url": f"http://name:w%40rd@{server.address}"})
+
+    with closing(Api("mock")) as api:
+        assert api.get("/kafka") == {"login": "Basic bmFtZTp3QHJk"}
+
+
+@pytest.mark.parametrize(("ranges", "is_proxied"), [("127.0.0.0/8", False), ("10.0.0.0/8", True)])
+def test_no_proxy_may_have_a_range(server, monkeypatch, ranges, is_proxied):
+    server.handler = with_login
+    monkeypatch.setenv("HTTP_PROXY", f"http://name:word@{server.address}")
+    monkeypatch.setenv("NO_PROXY", ranges)
+
+    with closing(Api("mock")) as api:
+        uses = api.get("/kafka")["login"], api.websocket("/exec", [])["proxy"]
+
+    assert list(map(bool, uses)) == [is_proxied] * 2
+
+
+def test_requests_and_programs_go_through_a_socks_proxy(server):
+    port, carried = int(server.address.rpartition(":")[2]), []
+
+    async def pipe(reader, writer):
+        with suppress(OSError), closing(writer):
+            while data := await reader.read(65536):
+                writer.write(data)
+
+    async def socks(reader, writer):
+        """It connects to the test's server, whatever is asked."""
+        await reader.read(64)
+        writer.write(b"\5\0")
+        carried.append(await reader.read(64))
+        writer.write(b"\5\0\0\1" + bytes(6))
+        responses, requests = await asyncio.open_connection("127.0.0.1", port)
+        await asyncio.gather(pipe(reader, requests), pipe(responses, writer))
+
+    async def idle():
+        proxy.close()
+        while any(each.get_coro().__name__ == "socks" for each in asyncio.all_tasks()):
+            await asyncio.sleep(0)
+
+    proxy = server._await(asyncio.start_server(socks, "127.0.0.1", 0))
+    server.configure(**{"proxy-url": f"socks5://127.0.0.1:{proxy.sockets[0].getsockname()[1]}"})
+    with closing(Api("mock")) as api:
+        server.handler = with_login
+        assert api.get("/kafka") == {"login": None}
+        server.handler = ending_with("it has ended")
+        with pytest.raises(ClusterBroken, match="it has ended"):
+            list(PodContainer(api, "kafka", "main-0", "kafka").stream(["true"]))
+    gc.collect()
+    server._await(asyncio.wait_for(idle(), 60))
+
+    assert len(carried) == 2
+
+
+def test_a_login_plug_in_that_fails_is_an_error(server, tmp_path):
+    plugin = {"apiVersion": "client.authentication.k8s.io/v1", "command": str(tmp_path / "absent")}
+    server.configure(user={"exec": plugin})
+
+    with pytest.raises(UsageError, match="absent gave no credentials"):
+        Api("mock")

@@ -1,18 +1,24 @@
-"""Requests to the Kubernetes API server. The official client reads the kubeconfig and logs in."""
+"""Requests to the Kubernetes API server, through the official client.
+
+The client's own `exec` and port forwards have no timeout, no pings and no SOCKS, and do not tell a
+cut connection from a closed one. So those use `websockets`, with the client's settings.
+"""
 
 import json
 import re
 import ssl
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
-from typing import Any
-from urllib.parse import urlencode, urlsplit
-from urllib.request import getproxies, proxy_bypass
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Any
+from urllib.parse import unquote, urlencode
 
 import urllib3
 
 from harness.core.deployment.pods import IN_CLUSTER
 from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError
+
+if TYPE_CHECKING:
+    from kubernetes.watch import Watch
 
 Object = dict[str, Any]
 """A Kubernetes object, as JSON."""
@@ -20,6 +26,10 @@ Object = dict[str, Any]
 NOT_FOUND, CONFLICT, FORBIDDEN, TOO_MANY_REQUESTS = 404, 409, 403, 429
 TIMEOUT_S = 20.0
 _CONNECTIONS = 32
+_RETRIES = urllib3.Retry(total=3, backoff_factor=0.2, allowed_methods={"GET"}, redirect=False)
+"""Only a read is safe to repeat after it has been sent."""
+_RENEW_S = 30
+"""The server ends a watch after this time, so that a longer silence shows a lost connection."""
 _POD_DOWN = re.compile(
     r"(?i)\b(?:pods?|container|sandbox)\b.*(?:not found|not exist|not running|not ready"
     r"|host assigned|CONTAINER_\w+ state)|rpc error: code = (?:NotFound|Unknown)"
@@ -59,22 +69,23 @@ class Api:
     """The API server of one context of the kubeconfig. Thread-safe. Methods raise ApiError."""
 
     def __init__(self, context: str) -> None:
-        self._login = _login(context)
-        self.server: str = self._login.host.rstrip("/")
-        self._tls = _tls_context(self._login) if self.server.startswith("https") else None
-        url = urlsplit(self.server)
-        self._proxy = None
-        if not proxy_bypass(url.hostname or "") and context != IN_CLUSTER:
-            self._proxy = self._login.proxy or getproxies().get(url.scheme)
-        options: dict[str, Any] = {"maxsize": _CONNECTIONS, "retries": False}
+        login = self._login = _login(context)
+        from kubernetes.client import ApiClient, rest
+
+        self.server: str = login.host.rstrip("/")
+        self._tls = _tls_context(login) if self.server.startswith("https") else None
+        login.retries, login.client_go_retries, login.keep_alive = _RETRIES, True, True
+        login.connection_pool_maxsize = _CONNECTIONS
+        if context == IN_CLUSTER or rest.should_bypass_proxies(self.server, login.no_proxy or ""):
+            login.no_proxy = "*"
+        self._proxy = None if login.no_proxy == "*" else login.proxy
+        proxy = urllib3.util.parse_url(self._proxy or "")
+        if proxy.auth and not rest.is_socks_proxy_url(self._proxy):
+            login.proxy_headers = urllib3.make_headers(proxy_basic_auth=unquote(proxy.auth))
+        with _as_api_error():
+            self._client: Any = ApiClient(login)
         if self._tls:
-            options |= {"ssl_context": self._tls, "server_hostname": self._login.tls_server_name}
-            options["cert_reqs"] = self._tls.verify_mode
-        self._pool = (
-            urllib3.ProxyManager(self._proxy, **options)
-            if self._proxy
-            else urllib3.PoolManager(**options)
-        )
+            self._client.rest_client.pool_manager.connection_pool_kw["ssl_context"] = self._tls
 
     def get(self, path: str) -> Object | None:
         """Return an object, or None if it does not exist."""
@@ -102,31 +113,37 @@ class Api:
 
     def create(self, path: str, body: Object) -> str:
         """Create an object, and return the server's warnings about it."""
-        try:
-            return self._open("POST", path, body).headers.get("Warning", "")
-        except urllib3.exceptions.HTTPError as error:
-            raise self._unreachable(error) from error
+        with self._open("POST", path, body) as response:
+            return response.headers.get("Warning", "")
 
     def annotate(self, path: str, name: str, value: str | None) -> None:
         """Set an annotation, or with None remove it."""
         self.send("PATCH", path, {"metadata": {"annotations": {name: value}}})
 
     def send(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Object:
-        # A pooled connection may have been closed, and only a read is safe to repeat.
-        for _ in range(2 * (method == "GET")):
-            with suppress(urllib3.exceptions.HTTPError):
-                return dict(self._open(method, path, body).json())
-        try:
+        with _as_api_error():
             return dict(self._open(method, path, body).json())
-        except urllib3.exceptions.HTTPError as error:
-            raise self._unreachable(error) from error
 
     def follow(self, path: str, **query: str) -> "Lines":
-        """Open a watch or a log."""
-        try:
-            return Lines(self._open("GET", f"{path}?{urlencode(query)}", None, is_stream=True))
-        except urllib3.exceptions.HTTPError as error:
-            raise self._unreachable(error) from error
+        """Open a log."""
+        # One that is followed may be silent for any time. TCP's keep-alive covers it.
+        read_s = None if query.get("follow") == "true" else TIMEOUT_S
+        return Lines(self._open("GET", f"{path}?{urlencode(query)}", None, read_s))
+
+    def pod_events(
+        self, watch: "Watch", namespace: str, selector: str, version: str
+    ) -> Iterator[tuple[str, Object]]:
+        """Yield the type and the pod of each event after a version, for half a minute."""
+        from kubernetes.client import CoreV1Api
+
+        with _as_api_error():
+            for event in watch.stream(
+                CoreV1Api(self._client).list_namespaced_pod, namespace, label_selector=selector,
+                resource_version=version, timeout_seconds=_RENEW_S,
+                _request_timeout=(TIMEOUT_S, _RENEW_S + TIMEOUT_S),
+            ):  # fmt: skip
+                if event:
+                    yield event["type"], event["raw_object"]
 
     def websocket(self, path: str, query: Sequence[tuple[str, str]]) -> dict[str, Any]:
         """Return the arguments with which `websockets` connects to `exec` or `portforward`."""
@@ -147,26 +164,39 @@ class Api:
         }
 
     def close(self) -> None:
-        self._pool.clear()
+        self._client.close()
 
     def _headers(self) -> dict[str, str]:
         return {each["key"]: each["value"] for each in self._login.auth_settings().values()}
 
     def _open(
-        self, method: str, path: str, body: Mapping[str, Any] | None, *, is_stream: bool = False
+        self,
+        method: str,
+        path: str,
+        body: Mapping[str, Any] | None,
+        read_s: float | None = TIMEOUT_S,
     ) -> urllib3.BaseHTTPResponse:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        response = self._pool.request(
-            method, self.server + path, body=body and json.dumps(body),
-            headers=self._headers() | {"Content-Type": kind}, preload_content=not is_stream,
-            timeout=urllib3.Timeout(connect=TIMEOUT_S, read=None if is_stream else TIMEOUT_S),
-        )  # fmt: skip
-        if response.status >= 300:
-            raise refusal(response.status, response.data)
+        with _as_api_error():
+            response: urllib3.BaseHTTPResponse = self._client.call_api(
+                method, self.server + path, self._headers() | {"Content-Type": kind}, body,
+                _request_timeout=(TIMEOUT_S, read_s),
+            ).response  # fmt: skip
+            if response.status >= 300:
+                raise refusal(response.status, response.data)
         return response
 
-    def _unreachable(self, error: Exception) -> ApiError:
-        return ApiError(f"The Kubernetes API at {self.server} does not respond: {error}")
+
+@contextmanager
+def _as_api_error() -> Iterator[None]:
+    from kubernetes.client import ApiException
+
+    try:
+        yield
+    except ApiException as error:
+        raise refusal(error.status or 0, str(error.body or error.reason).encode()) from error
+    except (urllib3.exceptions.HTTPError, OSError) as error:
+        raise ApiError(f"The Kubernetes API does not respond: {error}") from error
 
 
 class Lines:
@@ -176,16 +206,8 @@ class Lines:
         self._response = response
 
     def __iter__(self) -> Iterator[bytes]:
-        rest = b""
-        try:
-            for part in self._response.stream():
-                *lines, rest = (rest + part).split(b"\n")
-                yield from lines
-        except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise ApiError(f"A stream from the Kubernetes API broke: {error}") from error
-        finally:
-            self._response.close()
-        yield from filter(None, [rest])
+        with _as_api_error(), self._response as lines:
+            yield from (line.removesuffix(b"\n") for line in lines)
 
     def interrupt(self) -> None:
         """End the iteration in another thread."""
@@ -219,6 +241,7 @@ def _login(context: str) -> Any:  # noqa: ANN401 (the client's Configuration)
             loader.load_kube_config(
                 context=context, client_configuration=login, persist_config=False
             )
+            _require_credentials(loader.kube_config, context, login)
     except Exception as error:
         # The client passes on whatever its parsers and login plug-ins raise.
         reason = str(error).strip().partition("\n")[0].rstrip(".")
@@ -227,6 +250,15 @@ def _login(context: str) -> Any:  # noqa: ANN401 (the client's Configuration)
             f"the contexts; in a pod, write --context {IN_CLUSTER}."
         ) from error
     return login
+
+
+def _require_credentials(kube_config: Any, context: str, login: Any) -> None:  # noqa: ANN401 (of the client)
+    """The client only logs that a login plug-in has failed, and continues without credentials."""
+    config = kube_config.KubeConfigMerger(kube_config.KUBE_CONFIG_DEFAULT_LOCATION).config
+    name = config["contexts"].get_with_name(context)["context"].safe_get("user")
+    user = name and config["users"].get_with_name(name, safe=True)
+    if user and "exec" in user["user"] and not (login.api_key or login.cert_file):
+        raise UsageError(f"its login plug-in {user['user']['exec']['command']} gave no credentials")
 
 
 def _tls_context(login: Any) -> ssl.SSLContext:  # noqa: ANN401 (the client's Configuration)

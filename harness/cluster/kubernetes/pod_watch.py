@@ -1,14 +1,14 @@
 """Follows the pods of a cluster, and remembers each deletion and each container that ended."""
 
-import json
 import logging
 import threading
 import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from http import HTTPStatus
+from typing import Any
 
-from harness.cluster.kubernetes.api import ApiError, Lines, Object, path_of
+from harness.cluster.kubernetes.api import ApiError, Object, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.core.deployment.pods import Pod
 from harness.core.wait import pause
@@ -16,8 +16,6 @@ from harness.core.wait import pause
 log = logging.getLogger(__name__)
 
 _RETRY_S = 0.5
-_RENEW_S = "300"
-"""The server ends a watch after this time, so that a lost connection does not go unnoticed."""
 _KILLED = 137
 
 
@@ -36,13 +34,15 @@ class PodWatch:
     """The latest state of each node's pod, by node id."""
 
     def __init__(self, found: FoundCluster) -> None:
-        self._api, self._path = found.api, path_of("pods", found.namespace)
+        from kubernetes.watch import Watch
+
+        self._api, self._namespace = found.api, found.namespace
         self._nodes = {each.node.service: each for each in found.nodes}
         self._lock, self._closed = threading.Lock(), threading.Event()
         self._pods: dict[int, Object] = {}
         self._containers: dict[int, dict[str, ContainerExit | None]] = {}
         self._deleted_ns: dict[str, int] = {}
-        self._streams: dict[str, Lines] = {}
+        self._watches: dict[str, Any] = {each: Watch("object") for each in found.selectors}
         versions = {selector: self._list(selector) for selector in found.selectors}
         self._earlier = {
             name for own in self._containers.values() for name, end in own.items() if end
@@ -96,37 +96,27 @@ class PodWatch:
 
     def close(self) -> None:
         self._closed.set()
-        for stream in tuple(self._streams.values()):
-            stream.interrupt()
+        for watch in self._watches.values():
+            watch.stop()
 
     def _list(self, selector: str) -> str:
-        pods = self._api.listing(self._path, selector)
+        pods = self._api.listing(path_of("pods", self._namespace), selector)
         for pod in pods["items"]:
             self._see(pod)
         return str(pods["metadata"]["resourceVersion"])
 
     def _follow(self, selector: str, version: str) -> None:
+        watch = self._watches[selector]
         while not self._closed.is_set():
             try:
                 version = version or self._list(selector)
-                for kind, pod in self._events(selector, version):
-                    # After an error the server no longer has that version.
-                    version = "" if kind == "ERROR" else pod["metadata"]["resourceVersion"]
-                    if kind != "ERROR":
-                        self._see(pod, is_gone=kind == "DELETED")
-            except (ApiError, ValueError) as error:
+                for kind, pod in self._api.pod_events(watch, self._namespace, selector, version):
+                    version = pod["metadata"]["resourceVersion"]
+                    self._see(pod, is_gone=kind == "DELETED")
+            except ApiError as error:
                 log.info("The watch of the pods is restarted: %s", error)
+                version = "" if error.status == HTTPStatus.GONE else version
                 pause(_RETRY_S, self._closed)
-
-    def _events(self, selector: str, version: str) -> Iterator[tuple[str, Object]]:
-        stream = self._streams[selector] = self._api.follow(
-            self._path, labelSelector=selector, watch="1", resourceVersion=version,
-            timeoutSeconds=_RENEW_S,
-        )  # fmt: skip
-        if self._closed.is_set():
-            stream.interrupt()
-        for event in map(json.loads, stream):
-            yield event["type"], event["object"]
 
     def _status_in(self, pod: Object) -> Object:
         name = self._nodes[pod["metadata"]["name"]].container.name
