@@ -243,7 +243,7 @@ def test_a_patch_can_remove_an_annotation(server, api):
     assert received == [("application/merge-patch+json", patch)]
 
 
-@pytest.mark.parametrize("failure", ["silence", "gone"])
+@pytest.mark.parametrize("failure", ["silence", "gone", "bookmark"])
 def test_a_watch_recovers(server, api, tmp_path, monkeypatch, failure):
     monkeypatch.setattr("harness.cluster.kubernetes.api._RENEW_S", 1)
     monkeypatch.setattr("harness.cluster.kubernetes.api.TIMEOUT_S", 1.0)
@@ -257,6 +257,10 @@ def test_a_watch_recovers(server, api, tmp_path, monkeypatch, failure):
             return web.json_response({"metadata": {"resourceVersion": version}, "items": [first]})
         versions.append(request.query["resourceVersion"])
         await (response := web.StreamResponse()).prepare(request)
+        if (failure, len(versions)) == ("bookmark", 1):
+            bookmark = {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "5"}}}
+            await response.write(json.dumps(bookmark).encode() + b"\n")
+            return response
         gone = {"type": "ERROR", "object": {"code": 410, "reason": "Expired", "message": "old"}}
         event = {"type": "DELETED", "object": first} if len(versions) == 2 else gone
         if len(versions) == 2 or (failure, len(versions)) == ("gone", 1):
@@ -268,7 +272,7 @@ def test_a_watch_recovers(server, api, tmp_path, monkeypatch, failure):
     with closing(PodWatch(replace(Cluster(tmp_path).found, api=api))) as watch:
         wait_until(lambda: watch.deleted_ns("uid-0"), timeout_s=60, what="the deletion")
 
-    assert versions[:2] == ["1", "2" if failure == "gone" else "1"]
+    assert versions[:2] == ["1", {"silence": "1", "gone": "2", "bookmark": "5"}[failure]]
 
 
 def test_a_log_is_read_by_lines(server, api):

@@ -133,13 +133,16 @@ class Api:
     def pod_events(
         self, watch: "Watch", namespace: str, selector: str, version: str
     ) -> Iterator[tuple[str, Object]]:
-        """Yield the type and the pod of each event after a version, for half a minute."""
+        """Yield the type and the pod of each event after a version, for half a minute.
+
+        A bookmark has only a version, which keeps the next watch from being too old.
+        """
         from kubernetes.client import CoreV1Api
 
         with _as_api_error():
             for event in watch.stream(
                 CoreV1Api(self._client).list_namespaced_pod, namespace, label_selector=selector,
-                resource_version=version, timeout_seconds=_RENEW_S,
+                resource_version=version, timeout_seconds=_RENEW_S, allow_watch_bookmarks=True,
                 _request_timeout=(TIMEOUT_S, _RENEW_S + TIMEOUT_S),
             ):  # fmt: skip
                 if event:

@@ -124,7 +124,7 @@ class PodWatch:
         return next((each for each in statuses if each["name"] == name), {})
 
     def _see(self, pod: Object, *, is_gone: bool = False) -> None:
-        if (known := self._nodes.get(pod["metadata"]["name"])) is None:
+        if (known := self._nodes.get(pod["metadata"].get("name"))) is None:
             return
         node_id, uid, now_ns = known.node.node_id, pod["metadata"]["uid"], time.monotonic_ns()
         with self._lock:
