@@ -85,7 +85,10 @@ class Api:
         with _as_api_error():
             self._client: Any = ApiClient(login)
         if self._tls:
-            self._client.rest_client.pool_manager.connection_pool_kw["ssl_context"] = self._tls
+            # Otherwise each connection would load the files into a context that others are using.
+            files = dict.fromkeys(("ca_certs", "cert_file", "key_file"))
+            options = self._client.rest_client.pool_manager.connection_pool_kw
+            options.update(files, ssl_context=self._tls)
 
     def get(self, path: str) -> Object | None:
         """Return an object, or None if it does not exist."""
