@@ -24,6 +24,7 @@ listeners=$LISTENERS
 advertised.listeners=${{LISTENERS//0.0.0.0/$HOSTNAME.$SERVICE}}
 log.dirs=/data/logs
 offsets.topic.num.partitions=5
+offsets.topic.replication.factor=${{REPLICAS:-3}}
 transaction.state.log.num.partitions=5
 broker.session.timeout.ms=6000
 replica.lag.time.max.ms=5000
@@ -55,7 +56,7 @@ def with_existing_claim(namespace, image):
     """A controller, and one broker on a claim that no template creates."""
     shared = {"VOTERS": f"300@quorum-0.quorum.{namespace}.svc:9090"}
     controller = {"ROLES": "controller", "LISTENERS": _CONTROLLER, "FIRST_ID": "300", **shared}
-    broker = {"ROLES": "broker", "LISTENERS": _BROKER, **shared}
+    broker = {"ROLES": "broker", "LISTENERS": _BROKER, "REPLICAS": "1", **shared}
     service, brokers = _stateful_set(namespace, "kafka", image, 1, broker)
     spec = brokers["spec"]
     claim = {
