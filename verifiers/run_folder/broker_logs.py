@@ -14,6 +14,7 @@ from harness.core.kafka.log_layouts import (
     WITHOUT_MILLISECONDS,
     in_default_layout,
 )
+from harness.journals.processes import PROCESSES
 from harness.journals.replicas import COPIED_LOGS, CopiedLogs
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
@@ -38,12 +39,15 @@ def broker_logs(folder: RunDir) -> list[tuple[int, Path]]:
 def node_folders(folder: RunDir) -> list[tuple[int, Path]]:
     """Return the node id and folder of each node.
 
-    The id comes from replicas.json, or else from the number at the end of the folder's name. A
-    folder with neither is skipped.
+    The id comes from replicas.json or processes.json, or else from the number at the end of the
+    folder's name. A folder with none of these is skipped.
     """
     cluster = folder.path / "cluster"
     copied = COPIED_LOGS.read(folder.path) or CopiedLogs(brokers={})
     node_ids = {broker.service: node_id for node_id, broker in copied.brokers.items()}
+    if processes := PROCESSES.read(folder.path):
+        # A controller has no replicas, and the number of its pod is not its id.
+        node_ids = {each.service: str(each.node) for each in processes.nodes} | node_ids
     folders = []
     for path in sorted(cluster.glob("*/")):
         node_id = node_ids.get(path.name) or re.sub(r".*\D", "", path.name)

@@ -11,12 +11,14 @@ from harness.cluster.kubernetes.api import ApiError
 from harness.cluster.kubernetes.evidence import PodEvidence
 from harness.cluster.kubernetes.node_shell import Output
 from harness.core.contract import Contract
+from harness.journals.processes import PROCESSES, NodeProcesses, Processes
+from harness.journals.run_dir import RunDir
 from tests.parsed import info_of
 from tests.unit.fake_kubernetes import Cluster
 from verifiers.checks.execution import CheckResults
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.processes import read_processes
-from verifiers.run_folder.broker_logs import in_utc
+from verifiers.run_folder.broker_logs import in_utc, node_folders
 from verifiers.run_folder.folder import RunInput, read_run
 from verifiers.verdict.decision import evaluate_findings, verdict_of
 
@@ -114,3 +116,11 @@ def test_an_operation_is_followed_through_a_failure_of_the_api(tmp_path):
     assert [is_complete() for _ in range(3)] == [False] * 3
     with pytest.raises(ApiError):
         is_complete()
+
+
+def test_the_log_of_a_controller_belongs_to_its_id_and_not_to_the_number_of_its_pod(tmp_path):
+    (folder := tmp_path / "cluster/quorum-0").mkdir(parents=True)
+    nodes = (NodeProcesses(node=300, service="quorum-0"),)
+    PROCESSES.write(tmp_path, Processes(asked_ns=0, nodes=nodes))
+
+    assert node_folders(RunDir(tmp_path)) == [(300, folder)]
