@@ -37,6 +37,7 @@ from harness.journals.processes import (
 )
 from harness.journals.quorum import QUORUM, Quorum, VoterState
 from harness.journals.run_dir import RunDir
+from harness.journals.run_info import read_info
 from harness.journals.samples import ClockSample
 from harness.provision.programs import in_parallel
 
@@ -171,12 +172,14 @@ class PodEvidence:
             QUORUM.write(run, Quorum(voters=tuple(voters)))
 
     def save_server_logs(self, run: Path, own: Collection[str], others: Collection[str]) -> None:
-        run_id = RunDir(run).meta().get("run_id", "") if (run / "run.json").is_file() else ""
+        run_id = (run / "run.json").is_file() and read_info(RunDir(run)).run_id
         for node_id, followed in self._logs.items():
             pod = self._nodes[node_id].node.service
             (run / "cluster" / pod).mkdir(parents=True, exist_ok=True)
             with (run / "cluster" / pod / "server.log").open("w", encoding="utf-8") as file:
                 lines = (line.decode(errors="replace") for line in followed.finish())
-                file.writelines(without_other_entries(lines, own=own, others=others, run_id=run_id))
+                file.writelines(
+                    without_other_entries(lines, own=own, others=others, run_id=run_id or "")
+                )
             if not followed.is_complete:
                 self._problems.append(f"A part of the log of pod {pod} could not be read.")
