@@ -54,7 +54,7 @@ _CLUSTER_SETTINGS = (
 """Settings that runs must have in common to share a cluster."""
 _LOOK_BACK_NIGHTS = 30
 _MAX_LEAD_ROUNDS = 2.0
-_CONTROL_KEEPS = (*_CLUSTER_SETTINGS, "client")
+_CONTROL_KEEPS = (*_CLUSTER_SETTINGS, "client", "skip")
 """The settings that the control inherits. Its contract and faults are fixed."""
 
 

@@ -162,6 +162,13 @@ def test_common_settings_apply_to_every_run_and_the_control(
     assert first.scenario.duration_s == 60.0
 
 
+def test_the_control_skips_what_the_other_runs_skip(read: Callable[..., NightMatrix]) -> None:
+    control = next(read("skip: [corrupt-batch, deadlock]").cells()).run
+
+    assert isinstance(control, ScenarioRun)
+    assert control.scenario.skip == ("corrupt-batch", "deadlock")
+
+
 def test_brokers_are_configured_by_each_entry_of_a_list_of_lists(
     read: Callable[..., NightMatrix],
 ) -> None:
