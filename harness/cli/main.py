@@ -67,7 +67,7 @@ from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.queries import Queries
-from harness.core.errors import DiskFull, HealFailed, KafkaChaosError, UsageError, is_disk_full
+from harness.core.errors import HealFailed, KafkaChaosError, NoSpace, UsageError, is_disk_full
 from harness.core.scenario import Scenario
 from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.core.secrets.passwords import without_passwords
@@ -435,7 +435,7 @@ def _report(error: BaseException) -> tuple[int, str, str]:
         error = KeyboardInterrupt()
     elif is_disk_full(error) and not isinstance(error, KafkaChaosError):
         where = f" at {name}" if (name := getattr(error, "filename", None)) else ""
-        error = DiskFull(f"A disk is full{where}: free some space, and repeat the command.")
+        error = NoSpace(f"A disk is full{where}: free some space, and repeat the command.")
     if isinstance(error, KafkaChaosError):
         # A message about a malformed file or flag quotes it.
         message = without_passwords(str(error))

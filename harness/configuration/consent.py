@@ -5,7 +5,7 @@ They execute commands or code, read the user's files, or name systems outside th
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, Literal, get_origin, get_type_hints
 
 from harness.configuration.descriptions import means_none, parse_fault, split_calls
 from harness.core.builds.upgrade_paths import is_release
@@ -50,8 +50,9 @@ def _is_unsafe(name: str, value: object) -> bool:
 def _in_faults(given: Any) -> Iterator[tuple[str, object]]:  # noqa: ANN401 (text or JSON)
     calls = split_calls(given) if isinstance(given, str) else given
     # Parsing resolves every spelling of a fault and of its parameters.
-    for fault in () if means_none(calls) else map(describe, map(parse_fault, calls)):
-        for name, value in fault["parameters"].items():
-            is_choice = (fault["name"], name) == ("corrupt_batch", "file")
+    for fault in () if means_none(calls) else map(parse_fault, calls):
+        described, types = describe(fault), get_type_hints(type(fault))
+        for name, value in described["parameters"].items():
+            is_choice = get_origin(types.get(name)) is Literal
             if value and not is_choice and (name in _OF_FAULTS or _is_unsafe(name, value)):
-                yield f"{fault['name']}.{name}", value
+                yield f"{described['name']}.{name}", value

@@ -43,7 +43,7 @@ class ClusterBroken(EnvironmentBroken):
     """The cluster did not start, failed outside any fault, or ignored its configuration."""
 
 
-class DiskFull(EnvironmentBroken):
+class NoSpace(EnvironmentBroken):
     """A disk that the command writes to is full, or nearly so."""
 
 

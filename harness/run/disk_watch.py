@@ -8,7 +8,7 @@ from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 
-from harness.core.errors import DiskFull, is_disk_full
+from harness.core.errors import NoSpace, is_disk_full
 from harness.core.support.input_limits import MIB
 from harness.run.watcher import Watcher
 
@@ -22,7 +22,7 @@ _STOPPING_S = 3.0
 class DiskWatch:
     """Calls `give_up` when the file system of a run folder has only the reserve left."""
 
-    def __init__(self, folder: Path, give_up: Callable[[DiskFull], None]) -> None:
+    def __init__(self, folder: Path, give_up: Callable[[NoSpace], None]) -> None:
         self._folder, self._give_up = folder, give_up
         self._samples = deque[tuple[float, int]](maxlen=3)
         self.watcher = Watcher("disk watch", self.poll, every_s=_POLL_S)
@@ -43,7 +43,7 @@ class DiskWatch:
             if free < (RESERVE_BYTES if is_disk_full(error) else MIB):
                 self._give_up(self._error())
 
-    def _error(self) -> DiskFull:
+    def _error(self) -> NoSpace:
         sizes = {}
         for path in self._folder.rglob("*"):
             with suppress(OSError):
@@ -51,7 +51,7 @@ class DiskWatch:
         largest = max(sizes, key=sizes.__getitem__, default=None)
         size = sizes[largest] if largest else 0
         part = f" (the run's largest file is {largest}, with {size / MIB:,.0f} MiB)" * (size >= MIB)
-        return DiskFull(
+        return NoSpace(
             f"The run was stopped because the disk of the store {self._folder.parent} is nearly "
             f"full{part}: free some space, or choose another disk with --store."
         )

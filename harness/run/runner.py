@@ -107,7 +107,7 @@ class Runner:
                 not exist. Nothing was started and no folder was created.
             EnvironmentBroken: the versions could not be checked. Nothing was started.
             ClusterBroken: the cluster did not start, or was unhealthy before any fault.
-            DiskFull: the store's disk is nearly full. The cluster has been released.
+            NoSpace: the store's disk is nearly full. The cluster has been released.
             HealFailed: a fault could not be healed. The history is still sealed.
         """
         plan = self.run.plan_json(self.seed)

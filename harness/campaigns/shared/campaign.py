@@ -31,10 +31,10 @@ from harness.cluster.docker import cleanup
 from harness.cluster.pool import ClusterPool
 from harness.core.errors import (
     ClusterBroken,
-    DiskFull,
     EnvironmentBroken,
     HealFailed,
     KafkaChaosError,
+    NoSpace,
     UsageError,
 )
 from harness.core.support.progress import Progress
@@ -372,7 +372,7 @@ class _Runs(Generic[R, S]):
         """Queue finished runs for verification, waiting until at most `leave` are in progress."""
         for job in self.jobs.finished(leave=leave):
             cell, outcome = job.item, job.outcome
-            if isinstance(outcome, DiskFull | HealFailed | UsageError):
+            if isinstance(outcome, NoSpace | HealFailed | UsageError):
                 raise outcome
             self._budget.runs_s.append(job.seconds)
             if isinstance(outcome, KafkaChaosError):

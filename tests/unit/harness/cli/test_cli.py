@@ -256,7 +256,7 @@ def test_every_error_class_has_its_documented_exit_code() -> None:
         "HistoryUnreadable": 3,
         "EnvironmentBroken": 4,
         "ClusterBroken": 4,
-        "DiskFull": 4,
+        "NoSpace": 4,
         "SparkEnded": 4,
         "WaitTimeout": 4,
         "NotInjected": 4,

@@ -18,11 +18,11 @@ from harness.campaigns.shared.claim_result import without_run
 from harness.campaigns.shared.single_run import RunResult
 from harness.core.errors import (
     ClusterBroken,
-    DiskFull,
     EnvironmentBroken,
     HealFailed,
     HistoryUnreadable,
     KafkaChaosError,
+    NoSpace,
     PreconditionUnmet,
     WaitTimeout,
 )
@@ -231,7 +231,7 @@ def test_claims_end_as_their_worst_outcome(
 @pytest.mark.parametrize(
     ("error", "code"),
     [
-        (DiskFull("the store is nearly full"), 4),
+        (NoSpace("the store is nearly full"), 4),
         (HealFailed("something may still be broken"), 5),
         (RuntimeError("a bug"), 70),
         (KeyboardInterrupt(), 130),

@@ -23,7 +23,7 @@ from harness.core.clients.library import ClientLibrary
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, DiskFull, HealFailed, WaitTimeout
+from harness.core.errors import ClusterBroken, HealFailed, NoSpace, WaitTimeout
 from harness.core.fault import Evidence
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
@@ -584,7 +584,7 @@ def test_a_disk_that_fills_in_any_phase_costs_neither_the_heal_nor_the_clean_up(
             done.append("healed")
 
     runner = Runner(ShortRun(work), 7, tmp_path, pool=pool, progress=Progress(phase=enter))
-    with pytest.raises(DiskFull, match=f"the store {tmp_path} is nearly full"):
+    with pytest.raises(NoSpace, match=f"the store {tmp_path} is nearly full"):
         runner.execute()
 
     assert len(pool.released) == 1
@@ -599,7 +599,7 @@ def test_a_run_stops_before_the_disk_is_full_and_names_its_largest_file(
         monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=20 << 20))
         assert context.stop.wait(30)
 
-    with pytest.raises(DiskFull, match=r"big.log, with 3 MiB") as raised:
+    with pytest.raises(NoSpace, match=r"big.log, with 3 MiB") as raised:
         execute(ShortRun(work))
 
     meta = RunDir.open(tmp_path / "latest").meta()
@@ -612,7 +612,7 @@ def test_no_cluster_is_started_on_a_full_disk(
 ) -> None:
     monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=20 << 20))
 
-    with pytest.raises(DiskFull) as raised:
+    with pytest.raises(NoSpace) as raised:
         execute(ShortRun())
 
     assert raised.value.__notes__ == ["[]"]
