@@ -119,6 +119,22 @@ def test_data_lost_by_a_killed_store_is_not_the_programs_loss(tmp_path, egress):
 
 
 @pytest.mark.nightly
+def test_a_job_that_depends_on_the_program_starts_after_it(tmp_path):
+    command = relay_run(tmp_path, "--brokers", "3", "--app-cases", "sigterm")
+    document = yaml.safe_load((tmp_path / "services.yaml").read_text())
+    lookup = "import socket; print('found', socket.gethostbyname('relay'))"
+    document["services"]["job"] = {
+        "image": "kafka-chaos-test-relay", "entrypoint": ["python3", "-c", lookup],
+        "depends_on": ["relay"],
+    }  # fmt: skip
+    (tmp_path / "services.yaml").write_text(yaml.safe_dump(document))
+
+    verdict_of(execute(*command, "--compose-service", "job"), tmp_path)
+
+    assert "found" in (tmp_path / "latest" / "app" / "service-job.log").read_text()
+
+
+@pytest.mark.nightly
 def test_a_lone_broker_without_an_id_runs_and_the_result_names_the_flag(tmp_path, foreign_image):
     cases = ("--app-cases", "group-coordinator-killed,endpoint-fails")
 
