@@ -113,15 +113,15 @@ class CommitWatch:
         with suppress(KafkaChaosError):
             self._others = set(group_ids(access))
 
-    def sample(self, count_requests: Callable[[str], int | None]) -> None:
+    def sample(self, count_requests: Callable[[], Mapping[str, int] | None]) -> None:
         """Journal the offsets that have changed. A broker that does not respond is skipped.
 
-        `count_requests` returns the number of the program's requests of an API, if it is known.
+        `count_requests` returns the numbers of the program's requests by API, if they are seen.
         """
         if not self._offsets or time.monotonic() > self._listed_s + _LIST_EVERY_S:
             self.list_groups()
         if self._spec.input == FEED:
-            self._count_commits(count_requests)
+            self._count_commits(count_requests())
             return
         began_s, is_complete = time.monotonic(), len(self.groups) <= MAX_GROUPS
         changed = list[tuple[Place, int]]()
@@ -138,7 +138,7 @@ class CommitWatch:
                 changed += [((topic, n), now_ns) for n, _ in offsets.items() - before.items()]
         self._complete_s = began_s if is_complete else self._complete_s
         # The older count is from before the previous sample, which lacked these commits.
-        fetches = self._fetches[0], count_requests("OffsetFetch")
+        fetches = self._fetches[0], _fetches_in(count_requests())
         for place, time_ns in changed:
             self.rhythm.note(place, time_ns, fetches)
         self._fetches += [fetches[1]] if is_complete else []
@@ -146,10 +146,10 @@ class CommitWatch:
             # The commits of the newer groups are not seen.
             self.rhythm.forget()
 
-    def _count_commits(self, count_requests: Callable[[str], int | None]) -> None:
+    def _count_commits(self, requests: Mapping[str, int] | None) -> None:
         """The topics behind a feed are not known, so one commit of each instance makes a round."""
-        commits = sum(count_requests(api) or 0 for api in ("OffsetCommit", "TxnOffsetCommit"))
-        fetches = self._fetches[0], count_requests("OffsetFetch")
+        commits = sum((requests or {}).get(api, 0) for api in ("OffsetCommit", "TxnOffsetCommit"))
+        fetches = self._fetches[0], _fetches_in(requests)
         if commits >= self._counted + self._spec.instances:
             self._counted = commits
             self.rhythm.note((FEED, -1), time.monotonic_ns(), fetches)
@@ -182,3 +182,7 @@ class CommitWatch:
     def committing(self) -> list[str]:
         """The groups that have committed an offset of the input topic."""
         return [group for group, topic in self._offsets if topic == self._spec.input]
+
+
+def _fetches_in(requests: Mapping[str, int] | None) -> int | None:
+    return None if requests is None else requests.get("OffsetFetch", 0)

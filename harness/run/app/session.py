@@ -3,6 +3,7 @@
 import threading
 import time
 from collections import Counter
+from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -279,9 +280,9 @@ class AppSession:
         self.record(AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting))
 
     def _sample_commits(self) -> None:
-        def count_requests(api: str) -> int | None:
+        def count_requests() -> Mapping[str, int] | None:
             traffic = self.watch.sample()
-            return None if traffic.profile.unseen else traffic.requests.get(api, 0)
+            return None if traffic.profile.unseen else traffic.requests
 
         self.commits.sample(count_requests)
 

@@ -38,7 +38,6 @@ class Throttle:
     Attributes:
         full_since_ns: since when they have sent at the high rate; None while they do not.
         clock: the latest event time to which they were told to jump.
-        longest_gap_s: the longest time between two arrivals before the faults.
     """
 
     def __init__(self, spec: AppSpec, ledger: Ledger) -> None:
@@ -53,7 +52,7 @@ class Throttle:
         self._is_ready = self._is_lifted = self._is_paused = self._is_behind = False
         self._low_share, self._trial = 1.0, (-math.inf, math.inf)
         self._calm: list[tuple[float, int]] | None = None
-        self._calm_per_s = self.longest_gap_s = 0.0
+        self._calm_per_s = self._longest_gap_s = 0.0
         self._keeps_pace = False
         self._healthy_seconds: list[int] = []
         self._lock = threading.Lock()
@@ -81,8 +80,8 @@ class Throttle:
     def end_calm(self) -> None:
         """Take the program's usual pace from the arrivals since `begin_calm`."""
         calm, self._calm = self._calm or [], None
-        self.longest_gap_s = max((b[0] - a[0] for a, b in pairwise(calm)), default=0.0)
-        if self.longest_gap_s:
+        self._longest_gap_s = max((b[0] - a[0] for a, b in pairwise(calm)), default=0.0)
+        if self._longest_gap_s:
             self._calm_per_s = (calm[-1][1] - calm[0][1]) / (calm[-1][0] - calm[0][0])
 
     def keep_pace(self, *, is_on: bool) -> None:
@@ -141,7 +140,7 @@ class Throttle:
 
     def patience_s(self, limit_s: float) -> float:
         """Extend a limit of silence for a program that writes rarely, such as at checkpoints."""
-        return max(limit_s, 2 * self.longest_gap_s)
+        return max(limit_s, 2 * self._longest_gap_s)
 
     def healthy_s(self, since_ns: int) -> int:
         """Return for how long the program has kept up with the high rate in every partition."""
