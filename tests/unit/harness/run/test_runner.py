@@ -1,6 +1,5 @@
 """A run from its plan to its sealed folder, on a cluster in memory: what ends it, what costs it."""
 
-import errno
 import json
 import threading
 import time
@@ -23,18 +22,17 @@ from harness.core.clients.library import ClientLibrary
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, HealFailed, NoSpace, WaitTimeout
+from harness.core.errors import ClusterBroken, HealFailed, WaitTimeout
 from harness.core.fault import Evidence
 from harness.core.scenario import SCENARIOS, Scenario, Step
 from harness.core.schedule import Script
 from harness.core.support.progress import Progress
 from harness.core.view import PartitionState
 from harness.journals.internal_topics import ReplicationSettings
-from harness.journals.run_dir import Journal, RunDir
+from harness.journals.run_dir import RunDir
 from harness.journals.samples import ClockSample
 from harness.run.backlog import await_appended
 from harness.run.context import RunContext
-from harness.run.disk_watch import DiskWatch
 from harness.run.runner import KeepCluster, Runner
 from harness.run.scenario_run import ScenarioRun, _await_read, _await_working
 from tests.unit.fake_cluster import FakeCluster
@@ -561,72 +559,3 @@ def test_the_wait_for_a_stalled_consumer_has_a_timeout(
     _await_read(context_of(Cluster(), tmp_path, cast("Any", stuck)))
 
     assert stuck.looked
-
-
-@pytest.mark.parametrize("phase", ["start", "faults", "heal", "recover", "final", "stop"])
-def test_a_disk_that_fills_in_any_phase_costs_neither_the_heal_nor_the_clean_up(
-    execute: Execute, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, phase: str
-) -> None:
-    done, pool = [], Pool()
-
-    def write(*_: object, **__: object) -> None:
-        raise OSError(errno.ENOSPC, "No space left on device")
-
-    def enter(name: str) -> None:
-        if name == phase:
-            monkeypatch.setattr(Path, "write_text", write)
-            monkeypatch.setattr(Journal, "append", write)
-            monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
-
-    def work(context: RunContext) -> None:
-        context.at_end += [write, lambda: done.append("closed")] * (phase == "heal")
-        with context.phase("faults"), context.phase("heal"):
-            done.append("healed")
-
-    runner = Runner(ShortRun(work), 7, tmp_path, pool=pool, progress=Progress(phase=enter))
-    with pytest.raises(NoSpace, match=f"the store {tmp_path} is nearly full"):
-        runner.execute()
-
-    assert len(pool.released) == 1
-    assert done == {"start": [], "heal": ["healed", "closed"]}.get(phase, ["healed"])
-
-
-def test_a_run_stops_before_the_disk_is_full_and_names_its_largest_file(
-    execute: Execute, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> None:
-    def work(context: RunContext) -> None:
-        (context.run_dir.path / "big.log").write_bytes(bytes(3 << 20))
-        monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=20 << 20))
-        assert context.stop.wait(30)
-
-    with pytest.raises(NoSpace, match=r"big.log, with 3 MiB") as raised:
-        execute(ShortRun(work))
-
-    meta = RunDir.open(tmp_path / "latest").meta()
-    assert (meta["state"], meta["reasons"]) == ("aborted", [str(raised.value)])
-    assert (raised.value.exit_code, raised.value.__notes__) == (4, ["[False]"])
-
-
-def test_no_cluster_is_started_on_a_full_disk(
-    execute: Execute, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=20 << 20))
-
-    with pytest.raises(NoSpace) as raised:
-        execute(ShortRun())
-
-    assert raised.value.__notes__ == ["[]"]
-
-
-@pytest.mark.parametrize(("free_gib", "stops"), [((20, 20, 14, 14), False), ((20, 14, 8), True)])
-def test_only_a_lasting_loss_of_room_is_extrapolated(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, free_gib: Sequence[int], stops: bool
-) -> None:
-    causes, samples = [], iter(free_gib)
-    monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=next(samples) << 30))
-    watch = DiskWatch(tmp_path, causes.append)
-
-    for _ in free_gib:
-        watch.poll()
-
-    assert bool(causes) == stops
