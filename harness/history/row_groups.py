@@ -16,7 +16,7 @@ ROW_GROUP_ROWS = 1_000_000
 class RowGroupWriter:
     """A Parquet file that is moved into place only when it is complete."""
 
-    def __init__(self, path: Path, schema: pa.Schema, **options: Any) -> None:  # noqa: ANN401
+    def __init__(self, path: Path, schema: pa.Schema, **options: Any) -> None:  # noqa: ANN401 (pyarrow's own)
         self._path, self._schema = path, schema
         # Spark and pyarrow ignore names that begin with a dot.
         self._draft = path.with_name(f".{path.name}.draft")

@@ -81,7 +81,7 @@ class TableFile:
 
     def __init__(self, file: Path) -> None:
         file.parent.mkdir(parents=True, exist_ok=True)
-        self._file, self._frames = file, TemporaryFile(dir=file.parent)  # noqa: SIM115
+        self._file, self._frames = file, TemporaryFile(dir=file.parent)  # noqa: SIM115 (closed with this object)
         weakref.finalize(self, self._frames.close)
         self._ends = [0]
 
