@@ -1,6 +1,5 @@
 """Reads the dumps of a run in one format, which the baseline decides (docs/reference/dumps.md)."""
 
-import codecs
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -19,6 +18,7 @@ from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
 from harness.core.support.input_limits import MAX_NESTING
+from harness.core.support.user_text import text_of
 
 _SAMPLE_ROWS = 10_000
 _ADVICE = (
@@ -146,8 +146,7 @@ class DumpReader:
 
 
 def _text_of(content: bytes) -> str:
-    is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    text = content.decode("utf-16" if is_wide else "utf-8-sig", errors="replace")
+    text = text_of(content, errors="replace")
     return text if "\n" in text else text.replace("\r", "\n")
 
 

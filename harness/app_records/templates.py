@@ -1,7 +1,6 @@
 """The templates of a program's inputs: their placeholders, and how runs store them."""
 
 import base64
-import codecs
 import pickle
 import re
 import sys
@@ -18,6 +17,7 @@ from harness.core.secrets.commands import hide_passwords, with_passwords
 from harness.core.secrets.masking import DISTINCT_CHARS, MASKS
 from harness.core.secrets.passwords import is_secret_name, password_spans
 from harness.core.support.input_limits import read_limited
+from harness.core.support.user_text import text_of
 
 SAMPLE_RUN = "0123456789abcdef"
 ID_FORMS = ("id", "uuid", *NUMBER_FORMS)
@@ -139,9 +139,7 @@ def stored_record(given: str | Encode, *, is_line: bool) -> str:
 def read_text(path: str, subject: str) -> str:
     """Return a template or schema without its last line break, or raise UsageError."""
     try:
-        content = read_limited(Path(path), what="template or schema")
-        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = content.decode("utf-16" if is_utf16 else "utf-8-sig")
+        text = text_of(read_limited(Path(path), what="template or schema"))
     except (OSError, UnicodeDecodeError) as error:
         raise UsageError(f"{subject} cannot be read as text: {error}") from error
     return text.removesuffix("\n").removesuffix("\r")

@@ -21,6 +21,7 @@ from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS
 from harness.core.support.input_limits import read_limited
+from harness.core.support.user_text import text_of
 from harness.parsers.spellings import registered_spelling
 
 _PREFIX = "KAFKA_CHAOS_"
@@ -196,7 +197,7 @@ def project_settings(folder: Path) -> dict[str, Any]:
     if not path.is_file():
         return {}
     try:
-        document = tomllib.loads(read_limited(path, what="project file").decode("utf-8-sig"))
+        document = tomllib.loads(text_of(read_limited(path, what="project file")))
     except RecursionError:
         raise UsageError(f"{path} is nested too deeply to be read.") from None
     except ValueError as error:

@@ -1,6 +1,5 @@
 """Reading a user's YAML file within the input limits, before any of it is constructed."""
 
-import codecs
 import json
 import re
 from collections.abc import Iterable
@@ -18,6 +17,7 @@ from harness.core.support.input_limits import (
     MIB,
     read_limited,
 )
+from harness.core.support.user_text import text_of
 
 _PLAIN = {
     "null": "null|~|", "bool": "(?i)true|false", "int": r"-?(0|[1-9]\d*)",
@@ -41,9 +41,7 @@ def read_yaml_text(path: Path, *, what: str, max_value_chars: int = MAX_VALUE_CH
     message, such as "scenario file".
     """
     try:
-        content = read_limited(path, what=what)
-        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        text = content.decode("utf-16" if is_utf16 else "utf-8")
+        text = text_of(read_limited(path, what=what))
     except (OSError, UnicodeDecodeError) as error:
         raise UsageError(f"The {what} {path} cannot be read ({error}).") from error
     try:

@@ -3,7 +3,6 @@
 Source: Kafka's ssl.* and sasl.* client configs; librdkafka's CONFIGURATION.md.
 """
 
-import codecs
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -12,6 +11,7 @@ from pathlib import Path
 
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import read_limited
+from harness.core.support.user_text import text_of
 from harness.security.jaas import parse_login
 
 Config = dict[str, str]
@@ -112,12 +112,9 @@ class _File:
 
 
 def _load(path: Path) -> Config:
-    import javaproperties
-
     unreadable = f"The client properties {path} cannot be read"
     try:
-        text = _decoded(read_limited(path, what="client properties file"))
-        values: Config = javaproperties.loads(text)
+        values = _properties(read_limited(path, what="client properties file"))
         # Fails for half of a surrogate pair.
         content = "".join([*values, *values.values()]).encode()
     except OSError as error:
@@ -131,15 +128,14 @@ def _load(path: Path) -> Config:
     return values
 
 
-def _decoded(content: bytes) -> str:
-    """Decode as Java does (Latin-1), unless the content is valid UTF-8 or has a BOM."""
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return content.decode("utf-16")
-    content = content.removeprefix(codecs.BOM_UTF8)
+def _properties(content: bytes) -> Config:
+    import javaproperties
+
     try:
-        return content.decode()
+        return javaproperties.loads(text_of(content))
     except UnicodeDecodeError:
-        return content.decode("latin-1")
+        # Java's format defines its bytes as Latin-1, and the library reads them so.
+        return javaproperties.loads(content)
 
 
 def _security(file: _File) -> Config:

@@ -1,6 +1,5 @@
 """Parses an op history: validates each line and converts it to rows."""
 
-import codecs
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -93,8 +92,6 @@ class Parser:
 
     def feed(self, lines: list[bytes]) -> None:
         """Parse lines. Blank lines are counted and skipped."""
-        if lines and self._first and self._line == 0:
-            lines = [lines[0].removeprefix(codecs.BOM_UTF8), *lines[1:]]
         self._feed(lines, range(len(lines)))
 
     def try_part(

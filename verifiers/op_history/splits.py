@@ -1,6 +1,5 @@
 """Divides op histories into splits, which workers parse independently."""
 
-import codecs
 import gc
 import json
 import logging
@@ -180,7 +179,6 @@ def _lines_of(split: Mapping[str, Any]) -> Iterator[list[bytes]]:
     # The bytes up to the first line break belong to the previous split's last line.
     is_skipping = split["begin"] > 0
     position, end = max(split["begin"] - 1, 0), split["end"]
-    longest = len(codecs.BOM_UTF8) + MAX_OP_LINE_BYTES
     with storage.open_input(split["path"]) as file:
         file.seek(position)
         rest = b""
@@ -190,12 +188,12 @@ def _lines_of(split: Mapping[str, Any]) -> Iterator[list[bytes]]:
                 _, line_break, block = block.partition(b"\n")
                 is_skipping = not line_break
             *lines, rest = (rest + block).split(b"\n")
-            if len(rest) > longest:
+            if len(rest) > MAX_OP_LINE_BYTES:
                 lines.append(rest)
                 rest, is_skipping = b"", True
             yield lines
         if rest:
-            yield [rest + file.readline(longest + 1).removesuffix(b"\n")]
+            yield [rest + file.readline(MAX_OP_LINE_BYTES + 1).removesuffix(b"\n")]
 
 
 def _batches(

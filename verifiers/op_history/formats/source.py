@@ -1,6 +1,5 @@
 """Opens a user's file as text, and detects its format from the content."""
 
-import codecs
 import gzip
 import io
 import re
@@ -11,6 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, Literal
 
+from harness.core.support.user_text import encoding_of
 from verifiers.op_history.file_summary import Problem
 from verifiers.spark import storage
 from verifiers.spark.errors import first_line
@@ -52,7 +52,7 @@ class Source:
 
     Attributes:
         syntax: "json" is an array or indented objects; "lines" is one JSON object per line.
-        is_plain: uncompressed UTF-8, which Spark's tasks can split.
+        is_plain: uncompressed UTF-8 without a byte order mark, which Spark's tasks can split.
     """
 
     text: IO[str]
@@ -89,13 +89,11 @@ def open_source(name: str) -> Iterator[Source]:
             is_compressed = content.peek(len(_GZIP)).startswith(_GZIP)
             if is_compressed:
                 content = stack.enter_context(gzip.GzipFile(fileobj=content))
-            # PowerShell's redirection writes UTF-16.
-            is_utf16 = content.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-            encoding = "utf-16" if is_utf16 else "utf-8-sig"
+            encoding = encoding_of(content.peek(_SNIFFED_BYTES))
             text = io.TextIOWrapper(content, encoding, "backslashreplace", newline="\n")
             head = stack.enter_context(text).read(_HEAD_CHARS)
             text.seek(0)
-            yield _detected(text, head, is_plain=not (is_compressed or is_utf16))
+            yield _detected(text, head, is_plain=encoding == "utf-8" and not is_compressed)
     except (EOFError, zlib.error, gzip.BadGzipFile) as error:
         raise FormatError(None, "is a truncated or damaged gzip file") from error
 

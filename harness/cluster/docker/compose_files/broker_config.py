@@ -14,6 +14,7 @@ from harness.cluster.docker.compose_files.mounts import Document, escape
 from harness.cluster.docker.compose_files.services import Service, command_of, image_name
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import read_limited
+from harness.core.support.user_text import text_of
 
 PROPERTIES_CONFIG = "kafka-chaos-properties-"
 """The prefix of the Compose configs that replace mounted properties files."""
@@ -172,7 +173,7 @@ def _mounted_file(service: Service, document: Document) -> _MountedFile | None:
         # The container's user may be able to read a file that this user cannot.
         with suppress(OSError):
             content = read_limited(source, what="broker properties file")
-            return _MountedFile(target, content.decode("utf-8-sig", errors="replace"))
+            return _MountedFile(target, text_of(content, errors="replace"))
     return None
 
 
@@ -195,7 +196,7 @@ def read_mounted(source: Path | str) -> str | None:
         return source
     with suppress(OSError, UsageError):
         if os.path.isfile(source):
-            return read_limited(source, what="mounted file").decode("utf-8-sig", errors="replace")
+            return text_of(read_limited(source, what="mounted file"), errors="replace")
     return None
 
 

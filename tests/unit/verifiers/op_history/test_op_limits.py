@@ -1,6 +1,5 @@
 """Oversized lines, keys and nesting in an op history are problems of their line."""
 
-import codecs
 import json
 import tracemalloc
 
@@ -10,6 +9,7 @@ import pytest
 from harness.core.support.input_limits import MAX_OP_KEY_CHARS, MAX_OP_LINE_BYTES
 from verifiers.op_history import parser, splits
 from verifiers.op_history.file_summary import describe
+from verifiers.op_history.formats.converter import convert
 from verifiers.op_history.schema import SPLIT
 
 
@@ -94,4 +94,17 @@ def test_keys_have_a_maximum_length(tmp_path, f):
 
 
 def test_a_history_saved_on_windows_is_accepted(tmp_path):
-    assert problems(tmp_path, codecs.BOM_UTF8 + line(0) + b"\r", line(1) + b"\r", b"") == []
+    assert problems(tmp_path, line(0) + b"\r", line(1) + b"\r", b"") == []
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_history_with_a_byte_order_mark_is_converted(tmp_path, encoding):
+    saved, converted = tmp_path / "saved", tmp_path / "converted"
+    saved.write_bytes(b"\r\n".join([line(0), line(1), b""]).decode().encode(encoding))
+
+    convert(saved, converted)
+
+    assert list(map(json.loads, converted.read_bytes().splitlines())) == [
+        json.loads(line(0)),
+        json.loads(line(1)),
+    ]
