@@ -1,1 +1,1 @@
-"""Runs a user's command so that it cannot outlive the harness; saves a stuck client's stacks."""
+"""Runs our own child processes and a user's command; saves a stuck client's stacks."""

@@ -2,7 +2,7 @@
 
 This file is both ends, and needs only the standard library. The near end is started with the
 command that runs the far end in a container, and all connections share that command's streams. For
-each line `PORT HOST PORT GREETING` on its stdin, it listens on the first port (0 for any), and
+each line `[PORT, "HOST PORT GREETING"]` on its stdin, it listens on the first port (0 for any), and
 prints that port or an error. It lives as long as the far end, also after its stdin is closed.
 
 A connection behaves much as through Docker's proxy for a published port. It is accepted at once
@@ -13,6 +13,7 @@ the target has accepted, so that a client can tell a refusal from a later failur
 
 import asyncio
 import itertools
+import json
 import socket
 import struct
 import sys
@@ -138,13 +139,13 @@ class _End:
 
     async def listen(self, requests: asyncio.StreamReader) -> None:
         async for line in requests:
-            port, _, target = line.strip().partition(b" ")
+            port, target = json.loads(line)
             try:
-                listener = socket.create_server(("127.0.0.1", int(port)), backlog=socket.SOMAXCONN)
+                listener = socket.create_server(("127.0.0.1", port), backlog=socket.SOMAXCONN)
             except OSError as error:
                 _print(str(error))
             else:
-                self.start(self._accept(listener, target))
+                self.start(self._accept(listener, target.encode()))
                 _print(str(listener.getsockname()[1]))
 
     async def _accept(self, listener: socket.socket, target: bytes) -> None:

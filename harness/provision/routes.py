@@ -7,12 +7,8 @@ connection arrives just as one from that host would, and packet filters treat it
 import errno
 import os
 import random
-import select
-import signal
 import socket
-import subprocess
 import sys
-import tempfile
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -27,6 +23,7 @@ from docker.models.containers import Container
 
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
+from harness.processes.child import ChildFailed, ChildProcess
 from harness.provision import relay_program
 from harness.provision.engine import ENGINE_ERRORS, exec_command
 
@@ -82,44 +79,30 @@ class Relay:
 
     def __init__(self, command: Sequence[str]) -> None:
         source = Path(relay_program.__file__).read_text(encoding="utf-8")
-        self._errors = tempfile.TemporaryFile()  # noqa: SIM115 (see `close`)
-        self._process = subprocess.Popen(  # noqa: S603 (the module beside this one)
-            [sys.executable, "-I", "-S", relay_program.__file__, *command, "-I", "-c", source],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors, bufsize=0,
-            start_new_session=True,
-        )  # fmt: skip
+        self._child = ChildProcess(
+            [sys.executable, "-I", "-S", relay_program.__file__, *command, "-I", "-c", source]
+        )
 
     def forward(self, port: int, target: Address, greeting: str | None = None) -> int:
         """Listen on a port of the loopback, or on any for 0, and return it."""
-        requests, responses = self._process.stdin, self._process.stdout
-        assert requests and responses  # noqa: S101, PT018 (follows from PIPE)
-        with suppress(BrokenPipeError):
-            requests.write(f"{port} {target[0]} {target[1]} {greeting or '-'}\n".encode())
-        is_ready = select.select([responses], [], [], _START_S)[0]
-        line = responses.readline().decode(errors="replace").strip() if is_ready else ""
-        if not line.isdecimal():
+        request = [port, f"{target[0]} {target[1]} {greeting or '-'}"]
+        try:
+            return int(self._child.ask(request, timeout_s=_START_S, what="the relay"))
+        except ChildFailed as error:
             raise ClusterBroken(
-                f"Cannot relay port {target[1]} from this machine to the Docker engine: "
-                f"{line or self._last_error() or 'the relay does not respond'}"
-            )
-        return int(line)
+                f"Cannot relay port {target[1]} from this machine to the Docker engine: {error}"
+            ) from error
 
     def require_running(self) -> None:
-        if self._process.poll() is not None:
+        if not self._child.is_running:
+            reason = self._child.last_error() or "the engine closed its connection"
             raise ClusterBroken(
-                "The relay to the Docker engine ended, which disconnected the clients "
-                f"({self._last_error() or 'the engine closed its connection'}). Repeat the run."
+                f"The relay to the Docker engine ended, which disconnected the clients ({reason}). "
+                "Repeat the run."
             )
 
     def close(self) -> None:
-        if self._process.poll() is None:
-            os.killpg(self._process.pid, signal.SIGKILL)
-        self._process.communicate()
-        self._errors.close()
-
-    def _last_error(self) -> str:
-        self._errors.seek(0)
-        return self._errors.read().decode(errors="replace").strip().rpartition("\n")[2]
+        self._child.close()
 
 
 class Routes:

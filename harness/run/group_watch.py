@@ -8,11 +8,9 @@ keep failing for minutes after all brokers were down.
 import json
 import logging
 import os
-import subprocess
 import sys
-import threading
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from functools import partial
@@ -23,7 +21,7 @@ from confluent_kafka.admin import AdminClient
 
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.share_groups import describe_share_group
-from harness.core.wait import pause
+from harness.processes.child import ChildFailed, ChildProcess
 from harness.run.watcher import Watcher
 from harness.security.access import Access
 
@@ -31,11 +29,10 @@ log = logging.getLogger(__name__)
 
 _EVERY_S = 0.3
 _LIMIT_S = 3.0
-_RESTART_DELAY_S = 0.5
 _IN_VAIN_S = 10.0
 """The poller is replaced after failing for this long, because it may never recover."""
 _SILENT_S = 30.0
-"""A failing poller prints an empty line every few seconds, so this much silence means it hangs."""
+"""Even a failing poller responds within a few seconds, so this much silence means it hangs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -65,17 +62,14 @@ class GroupWatch:
         self._settings = json.dumps(
             {**access.to_json(), "group": group, "is_share": is_share, "in_vain_s": _IN_VAIN_S}
         )
-        self._process: subprocess.Popen[bytes] | None = None
-        self._last_output_s = 0.0
-        self._watcher = Watcher(
-            "watch of the consumer group", self._run_poller, every_s=_RESTART_DELAY_S
-        )
+        self._poller = self._start_poller()
+        self._watcher = Watcher("watch of the consumer group", self._poll, every_s=_EVERY_S)
         self._watcher.start()
 
     @property
-    def pid(self) -> int | None:
-        """The polling process, once started."""
-        return None if self._process is None else self._process.pid
+    def pid(self) -> int:
+        """The polling process."""
+        return self._poller.pid
 
     @property
     def failure(self) -> str | None:
@@ -84,47 +78,26 @@ class GroupWatch:
 
     def close(self) -> None:
         """Stop polling."""
-        self._watcher.stopping.set()
-        if self._process is not None:
-            self._process.kill()
         self._watcher.stop(limit_s=5)
+        self._poller.close()
 
-    def _run_poller(self) -> None:
-        self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
-            [sys.executable, "-m", "harness.run.group_watch", self._settings],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
-        self._last_output_s = time.monotonic()
-        with self._process:
-            if self._watcher.stopping.is_set():
-                self._process.kill()
-            threading.Thread(
-                target=self._kill_if_silent, args=(self._process,), name="silence", daemon=True
-            ).start()
-            assert self._process.stdout is not None  # noqa: S101 (follows from PIPE above)
-            self.listen(self._process.stdout)
-        self.deaths += not self._watcher.stopping.is_set()
+    def _start_poller(self) -> ChildProcess:
+        return ChildProcess([sys.executable, "-m", __name__, self._settings])
 
-    def _kill_if_silent(self, process: subprocess.Popen[bytes]) -> None:
-        while process.poll() is None and not pause(1.0, self._watcher.stopping):
-            if time.monotonic() - self._last_output_s > _SILENT_S:
-                process.kill()
-
-    def listen(self, lines: Iterable[bytes]) -> None:
-        """Update `view` from the poller's output, skipping malformed lines."""
-        for line in lines:
-            self._last_output_s = time.monotonic()
-            if not line.strip():
-                # The request failed.
-                continue
-            try:
-                self.view = GroupView(**json.loads(line))
-            except (ValueError, TypeError):
-                # A partial line from a killed process, or librdkafka's abort message.
-                log.warning("the group poller printed an unexpected line: %r", line)
+    def _poll(self) -> None:
+        stop = self._watcher.stopping
+        try:
+            view = self._poller.ask(
+                "describe", timeout_s=_SILENT_S, what="the group's coordinator", stop=stop
+            )
+        except ChildFailed as error:
+            if not stop.is_set():
+                log.info("restarting the group poller: %s", error)
+                self.deaths += 1
+                self._poller.close()
+                self._poller = self._start_poller()
+        else:
+            self.view = GroupView(**view) if view else self.view
 
 
 def _describe_group(admin: AdminClient, group: str) -> Mapping[str, Any] | None:
@@ -179,7 +152,7 @@ class _ShareGroupPoller:
 
 
 def main(settings: Mapping[str, Any]) -> NoReturn:
-    """Print one JSON line per coordinator response until stdin is closed."""
+    """Answer each line of stdin with the coordinator's response, or with null if there is none."""
     access, group = Access.read(settings), settings["group"]
     admin = AdminClient({**CLIENT_CONFIG, **access.config()})
     describe = (
@@ -187,22 +160,13 @@ def main(settings: Mapping[str, Any]) -> NoReturn:
         if settings.get("is_share")
         else partial(_describe_group, admin, group)
     )
-    over = threading.Event()
-
-    def await_end() -> None:
-        while os.read(0, 4096):
-            pass
-        over.set()
-
-    threading.Thread(target=await_end, daemon=True).start()
     answered_s = time.monotonic()
-    while not over.is_set() and time.monotonic() - answered_s < settings["in_vain_s"]:
+    while time.monotonic() - answered_s < settings["in_vain_s"] and sys.stdin.readline():
         response = describe()
         if response is not None:
             answered_s = time.monotonic()
-        sys.stdout.write(("" if response is None else json.dumps(response)) + "\n")
+        sys.stdout.write(json.dumps(response) + "\n")
         sys.stdout.flush()
-        pause(_EVERY_S, over)
     # librdkafka's clean-up may wait for brokers that a fault has frozen.
     os._exit(0)
 

@@ -149,7 +149,7 @@ def test_only_a_target_that_accepts_is_greeted(relay):
 def test_it_listens_only_on_the_loopback(relay):
     port = relay.forward(0, (LOOPBACK, 1))
 
-    sockets = psutil.Process(relay._process.pid).net_connections("tcp")
+    sockets = psutil.Process(relay._child.pid).net_connections("tcp")
     assert [each.laddr for each in sockets] == [(LOOPBACK, port)]
 
 
@@ -167,9 +167,9 @@ def test_the_end_of_the_far_end_is_reported(relay):
     port = relay.forward(0, (LOOPBACK, 1))
     relay.require_running()
 
-    psutil.Process(relay._process.pid).children()[0].kill()
+    psutil.Process(relay._child.pid).children()[0].kill()
 
-    relay._process.wait(LIMIT_S)
+    wait_until(lambda: not relay._child.is_running, timeout_s=LIMIT_S, what="the relay to end")
     assert not is_in_use(port)
     with pytest.raises(ClusterBroken, match="The relay to the Docker engine ended"):
         relay.require_running()
@@ -180,7 +180,7 @@ def test_it_outlives_the_harness():
     with socket.create_server((LOOPBACK, 0)) as listener:
         program = (
             "import sys; from harness.provision.routes import Relay; r = Relay([sys.executable]); "
-            f"r.forward({port}, {listener.getsockname()}, '+'); print(r._process.pid)"
+            f"r.forward({port}, {listener.getsockname()}, '+'); print(r._child.pid)"
         )
         pid = int(subprocess.check_output([sys.executable, "-c", program]))
         try:

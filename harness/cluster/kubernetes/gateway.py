@@ -10,9 +10,7 @@ import json
 import socket
 import ssl
 import struct
-import subprocess
 import sys
-import tempfile
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -25,11 +23,13 @@ from harness.cluster.kubernetes.api import Api, path_of, refusal
 from harness.cluster.protocol.broker_socket import verifying_context
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
+from harness.processes.child import ChildFailed, ChildProcess
 
 LOOPBACK = "127.0.0.1"
 _SIZE, _REQUEST = struct.Struct(">i"), struct.Struct(">hhi")
 _DATA = b"\0"
 _CHUNK_BYTES = 256 * 1024
+_START_S = 120.0
 _FLUSH_S = 2.0
 _BROKEN, _CUT = "broken: ", "cut: "
 _EXIT_NS = 10 * 10**9
@@ -52,32 +52,23 @@ class Gateway:
     def __init__(
         self, context: str, namespace: str, brokers: list[BrokerPort], security: Mapping[str, str]
     ) -> None:
-        self._errors = tempfile.TemporaryFile("w+")  # noqa: SIM115 (see `close`)
-        # A new session, so that Ctrl-C does not cut the final read off.
-        self._process = subprocess.Popen(  # noqa: S603 (this module)
-            [sys.executable, "-m", __name__], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            stderr=self._errors, text=True, start_new_session=True,
-        )  # fmt: skip
-        assert self._process.stdin and self._process.stdout  # noqa: S101, PT018 (follows from PIPE)
+        self._child = ChildProcess([sys.executable, "-m", __name__])
         request = [context, namespace, list(map(asdict, brokers)), dict(security)]
-        self._process.stdin.write(json.dumps(request) + "\n")
-        self._process.stdin.flush()
-        if not (line := self._process.stdout.readline()):
-            problem = self.last_error()
+        try:
+            ports = self._child.ask(request, timeout_s=_START_S, what="the gateway to the brokers")
+        except ChildFailed as error:
             self.close()
-            raise ClusterBroken(f"The gateway to the brokers did not start: {problem}")
-        self.addresses: Mapping[int, Address] = {
-            node_id: (LOOPBACK, port) for node_id, port in json.loads(line)
-        }
+            raise ClusterBroken(f"The gateway to the brokers did not start: {error}") from error
+        self.addresses: Mapping[int, Address] = {node: (LOOPBACK, port) for node, port in ports}
 
     def require_intact(self, exits_ns: Mapping[int, Sequence[int]]) -> None:
         """Raise ClusterBroken if clients lost connections that no exit of a broker explains."""
-        lines = self._error_lines()
+        lines = self._child.error_lines()
         broken = [line for line in lines if line.startswith(_BROKEN)]
         for node_id, at_ns in (json.loads(e[len(_CUT) :]) for e in lines if e.startswith(_CUT)):
             if all(abs(at_ns - each) > _EXIT_NS for each in exits_ns.get(node_id, ())):
                 broken.append(f"a tunnel to broker {node_id} was cut")
-        if broken or self._process.poll() is not None:
+        if broken or not self._child.is_running:
             reason = broken[0].removeprefix(_BROKEN) if broken else self.last_error()
             raise ClusterBroken(
                 f"The port forward to the brokers failed, which disconnected the clients ({reason})"
@@ -85,16 +76,10 @@ class Gateway:
             )
 
     def last_error(self) -> str:
-        return ("", *self._error_lines())[-1]
+        return self._child.last_error()
 
     def close(self) -> None:
-        self._process.kill()
-        self._process.communicate()
-        self._errors.close()
-
-    def _error_lines(self) -> list[str]:
-        self._errors.seek(0)
-        return self._errors.read().splitlines()
+        self._child.close()
 
 
 class _Server:

@@ -3,16 +3,11 @@
 There, a query that never ends can be killed, and Spark's environment does not reach the program.
 """
 
-import json
-import os
-import select
-import signal
-import subprocess
 import sys
 import threading
-from contextlib import closing, suppress
+from contextlib import closing
 from pathlib import Path
-from tempfile import TemporaryDirectory, TemporaryFile
+from tempfile import TemporaryDirectory
 
 from harness.app_records import rows
 from harness.app_records.render import Renderer
@@ -22,12 +17,12 @@ from harness.core.app.event_clock import CLOSING_INPUTS
 from harness.core.app.formats import AppFormats
 from harness.core.app.model import FEED, AppSpec
 from harness.core.errors import EnvironmentBroken, UsageError
-from harness.core.wait import occurs
 from harness.history.tables import table_file
 from harness.journals.app import AppCompared
 from harness.journals.comparison import Request, Response
 from harness.journals.parsing import parse
 from harness.journals.records import as_json
+from harness.processes.child import ChildFailed, ChildProcess, ChildTimeout
 from harness.run.app.tables import Table
 
 _MODULE = "verifiers.facts.results.server"
@@ -36,41 +31,23 @@ _QUERY_S = 600.0
 
 class Comparer:
     def __init__(self) -> None:
-        self._log = TemporaryFile()  # noqa: SIM115 (see `close`)
-        self._process = subprocess.Popen(  # noqa: S603 (our own interpreter and module)
-            [sys.executable, "-m", _MODULE], cwd=Path(__file__).parents[3], stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, stderr=self._log, start_new_session=True,
-        )  # fmt: skip
+        self._child = ChildProcess([sys.executable, "-m", _MODULE], cwd=Path(__file__).parents[3])
 
     def compare(self, request: Request, stop: threading.Event | None = None) -> Response:
         """Raises EnvironmentBroken if Spark does not start, or has ended."""
-        requests, responses = self._process.stdin, self._process.stdout
-        assert requests and responses  # noqa: S101, PT018 (follows from PIPE)
-        with suppress(BrokenPipeError):
-            requests.write(json.dumps(as_json(request)).encode() + b"\n")
-            requests.flush()
-        if not occurs(
-            lambda: select.select([responses], [], [], 0)[0], timeout_s=_QUERY_S, interval_s=0.02,
-            stop=stop, what="Spark to execute the queries",
-        ):  # fmt: skip
-            self._kill()
+        try:
+            response = self._child.ask(
+                as_json(request), timeout_s=_QUERY_S, what="Spark to execute the queries", stop=stop
+            )
+        except ChildTimeout:
             return Response(error=f"The queries did not end within {_QUERY_S:g} s.")
-        if line := responses.readline():
-            return parse(Response, json.loads(line))
-        self._log.seek(0)
-        reason = self._log.read().decode(errors="replace").strip().rpartition("\n")[2]
-        raise EnvironmentBroken(f"Spark could not execute the queries: {reason or 'it has ended'}")
+        except ChildFailed as error:
+            raise EnvironmentBroken(f"Spark could not execute the queries: {error}") from error
+        return parse(Response, response)
 
     def close(self) -> None:
-        """End its input, so that Spark removes its temporary files."""
-        with self._log, suppress(subprocess.TimeoutExpired):
-            self._process.communicate(timeout=10)
-        self._kill()
-
-    def _kill(self) -> None:
-        if self._process.poll() is None:
-            os.killpg(self._process.pid, signal.SIGKILL)
-            self._process.wait()
+        """Give Spark time to remove its temporary files."""
+        self._child.close(grace_s=10)
 
 
 def check_queries(spec: AppSpec, formats: AppFormats) -> Response:

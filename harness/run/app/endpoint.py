@@ -1,11 +1,7 @@
 """Starts and controls the recording endpoint, on this machine or in a container of the run."""
 
-import json
-import select
-import subprocess
 import sys
 from collections.abc import Collection
-from contextlib import suppress
 from pathlib import Path
 
 from harness.app_records.finder import IdFinder
@@ -16,6 +12,7 @@ from harness.core.app.dependencies import UNAVAILABLE, EndpointMode, EndpointSta
 from harness.core.app.formats import AppFormats
 from harness.core.errors import ClusterBroken
 from harness.core.wait import occurs
+from harness.processes.child import ChildFailed, ChildProcess
 from harness.processes.masked_log import MaskedLog
 
 _RESPONSE_S = 30.0
@@ -50,11 +47,9 @@ class RecordingEndpoint:
         bound = "" if container else "127.0.0.1"
         self._copy = MaskedLog(log, self._record_of)
         with self._copy.stream as file:
-            self._process = subprocess.Popen(  # noqa: S603 (the module beside this one)
-                [*python, "-I", "-c", source, bound, self._port, response],
-                stdin=subprocess.PIPE, stdout=file, stderr=subprocess.PIPE, bufsize=0,
-                start_new_session=True,
-            )  # fmt: skip
+            self._child = ChildProcess(
+                [*python, "-I", "-c", source, bound, self._port, response], output=file
+            )
         try:
             self.state()
         except ClusterBroken:
@@ -87,11 +82,7 @@ class RecordingEndpoint:
         return [] if is_complete else ["The log of the recording endpoint is incomplete."]
 
     def close(self) -> None:
-        try:
-            self._process.communicate(timeout=_RESPONSE_S)
-        except subprocess.TimeoutExpired:
-            self._process.kill()
-            self._process.wait()
+        self._child.close(grace_s=_RESPONSE_S)
         self._copy.drain()
 
     def _record_of(self, line: bytes) -> bytes:
@@ -111,14 +102,9 @@ class RecordingEndpoint:
         return masked_request(request, self._finder, self._data_names) + b"\n"
 
     def _ask(self, request: dict[str, object]) -> EndpointState:
-        requests, responses = self._process.stdin, self._process.stderr
-        assert requests and responses  # noqa: S101, PT018 (follows from PIPE)
-        with suppress(BrokenPipeError):
-            requests.write(json.dumps(request).encode() + b"\n")
-        line = responses.readline() if select.select([responses], [], [], _RESPONSE_S)[0] else b""
-        if not line.startswith(b"{"):
-            reason = line.decode(errors="replace").strip() or "it does not respond"
-            raise ClusterBroken(f"The recording endpoint has failed: {reason}.")
-        state = json.loads(line)
+        try:
+            state = self._child.ask(request, timeout_s=_RESPONSE_S, what="the recording endpoint")
+        except ChildFailed as error:
+            raise ClusterBroken(f"The recording endpoint has failed: {error}.") from error
         self._port = str(state.pop("port"))
         return EndpointState(**state)

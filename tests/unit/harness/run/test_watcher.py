@@ -1,7 +1,6 @@
 """A watcher goes on after an error, and does not keep it to itself."""
 
 from harness.core.wait import wait_until
-from harness.run.group_watch import GroupView, GroupWatch
 from harness.run.watcher import Watcher
 
 
@@ -34,12 +33,3 @@ def test_a_watcher_without_errors_has_no_failure() -> None:
 
 def test_a_watcher_that_was_never_started_can_be_stopped() -> None:
     assert Watcher("monitor", lambda: None, every_s=1.0).stop()
-
-
-def test_an_invalid_line_of_the_group_watch_is_skipped() -> None:
-    answer = b'{"asked_ns": 1, "answered_ns": 2, "state": "EMPTY", "members": {}}\n'
-    watch = GroupWatch.__new__(GroupWatch)
-
-    watch.listen([b"%3|librdkafka: assert\n", b"{}\n", b"7\n", answer, b'{"asked_ns": 3, '])
-
-    assert watch.view == GroupView(asked_ns=1, answered_ns=2, state="EMPTY", members={})
