@@ -26,7 +26,7 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories drawn checker-cases lock mutants lint images unit clients spark stories suites suites-and-cases benches pages docs contracts gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock mutants lint images unit clients spark suites suites-and-cases benches pages docs gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -178,11 +178,6 @@ images: DOCTOR_FLAGS := --kafka $(OLD_KAFKA)
 ready images: $(INSTALLED)
 	@echo "== checking requirements: engine, images, agent, Java, Spark"
 	@$(BIN)/kafka-chaos doctor --fix --quick $(DOCTOR_FLAGS)
-
-# Earlier names.
-drawn: random-histories
-stories: checker-cases
-contracts: pages
 
 # Removes leftover containers and tool caches. Run folders and the environment are kept.
 clean:

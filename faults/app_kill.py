@@ -123,9 +123,6 @@ class AppKill(AppFault):
             return "This app_kill kills every instance: leave out instance."
         return needs_requests("app_kill", cluster) if self._api else None
 
-    def prepare(self, cluster: Cluster) -> None:
-        """Do nothing. Released extensions call this, but the run now sets up the proxy itself."""
-
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         del victims
         app, number = application_of(cluster), self.choose(cluster)

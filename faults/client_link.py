@@ -9,7 +9,6 @@ from harness.core.cluster import Answer, Broker, ClientDirection, Links
 from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.wait import wait_until
-from harness.deprecated.members import method_of
 
 _PROBE_S = 1.0
 _RESPONSE_TIMEOUT_S = 10.0
@@ -59,7 +58,7 @@ class ClientLink:
 
     def heal(self, cluster: Links, victims: Sequence[Broker]) -> Evidence:
         dropped = cluster.dropped_packets()
-        method_of(cluster, "remove_filters", old="mend")()
+        cluster.remove_filters()
         outside: dict[int, Answer] = {}
         inside: dict[int, Answer] = {}
 

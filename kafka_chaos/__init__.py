@@ -161,8 +161,6 @@ if TYPE_CHECKING:
     from harness.core.cluster import Broker as Broker
     from harness.core.cluster import Cluster as Cluster
     from harness.core.cluster import ClusterMetadata as ClusterMetadata
-    from harness.core.cluster import Disks as Disks
-    from harness.core.cluster import GarbageCollections as GarbageCollections
     from harness.core.cluster import Links as Links
     from harness.core.cluster import NodeLayout as NodeLayout
     from harness.core.cluster import Nodes as Nodes

@@ -18,11 +18,6 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kafka_chaos.deprecated_pytest import MARKERS as _DEPRECATED_MARKERS
-from kafka_chaos.deprecated_pytest import (
-    pytest_load_initial_conftests as pytest_load_initial_conftests,
-)
-
 if TYPE_CHECKING:
     from harness.campaigns.shared.single_run import RunResult
     from harness.campaigns.shared.warm_runs import WarmRuns
@@ -110,9 +105,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the markers and choose the session's seed."""
-    for marker in (_MARKER, *_DEPRECATED_MARKERS):
-        config.addinivalue_line("markers", marker)
+    """Register the marker and choose the session's seed."""
+    config.addinivalue_line("markers", _MARKER)
     shared_seed = getattr(config, "workerinput", {}).get("kafka_chaos_seed")
     if config.getoption("--chaos-seed") is None:
         config.option.chaos_seed = (

@@ -1,7 +1,5 @@
 """The built-in workloads, one per module. `clients` has the processes that they run."""
 
-import harness  # noqa: F401 (makes the moved modules of this package importable)
-
 WITH_FLAGS = (
     "send_poll",
     "transactional",

@@ -10,7 +10,6 @@ from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence
 from harness.core.support.patience import Patience
 from harness.core.wait import wait_until
-from harness.deprecated.members import method_of
 
 PROBE_S = 1.0
 """Longer than a JVM on a busy machine needs to respond."""
@@ -178,7 +177,7 @@ class _Restart:
 
     def _kill_if_it_hangs(self, broker: Broker) -> None:
         self._checked_s[broker.node_id] = time.monotonic()
-        if method_of(self.cluster, "shutting_down", old="ending")([broker]):
+        if self.cluster.shutting_down([broker]):
             killed(self.cluster, [broker])
             self.killed.append(broker.node_id)
             self.start(broker)
@@ -217,7 +216,7 @@ def mended(cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: f
     A refused connection counts, because another fault may have killed the process.
     """
     dropped = cluster.dropped_packets()
-    method_of(cluster, "remove_filters", old="mend")()
+    cluster.remove_filters()
     probes: dict[tuple[int, int], Answer] = {}
 
     def all_links_carry() -> bool:

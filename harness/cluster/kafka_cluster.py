@@ -24,8 +24,6 @@ from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState
 from harness.core.wait import wait_until
-from harness.deprecated.fault_methods import FaultMethodAliases
-from harness.deprecated.members import ClusterAliases
 from harness.journals.effective_config import write_effective_config
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
@@ -45,7 +43,7 @@ class _OutOfReach(ClusterBroken, AttributeError):
     """A back end lacks a method of `Cluster`."""
 
 
-class KafkaCluster(ClusterAliases, FaultMethodAliases, ABC):
+class KafkaCluster(ABC):
     """Base class of the back ends. Each adds the parts of `Cluster` that its capabilities promise.
 
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the

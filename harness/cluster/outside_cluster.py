@@ -9,13 +9,11 @@ from harness.core.cluster import Address, Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.support.progress import Say
 from harness.core.wait import wait_until
-from harness.deprecated.members import renamed_methods
 from harness.security.access import Access
 
 _CONNECT_TIMEOUT_S = 30.0
 
 
-@renamed_methods(ending="shutting_down")
 class OutsideCluster(KafkaCluster):
     """Brokers known only by their listeners.
 

@@ -8,19 +8,9 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.keys import KeySpace
-from harness.deprecated.fault_methods import (
-    DiskAliases,
-    GarbageCollectionAliases,
-    LinkAliases,
-    ProcessAliases,
-)
-from harness.deprecated.members import renamed_methods
-from harness.deprecated.modules import aliases
 
 if TYPE_CHECKING:
     from harness.operations.client import OperationsClient
-else:
-    __getattr__ = aliases(__name__)
 
 Address = tuple[str, int]
 """A host and a port."""
@@ -164,7 +154,6 @@ class TopicSpec:
     delete_records_s: float = 0.0
 
 
-@renamed_methods(ending="shutting_down")
 class Nodes(Protocol):
     """The nodes of a running cluster, and the operations that any fault is built from.
 
@@ -221,7 +210,7 @@ class Nodes(Protocol):
         """
 
 
-class Processes(Nodes, ProcessAliases, Protocol):
+class Processes(Nodes, Protocol):
     """The nodes' JVMs."""
 
     def process_of(self, broker: Broker) -> ProcessState | None:
@@ -240,8 +229,7 @@ class Processes(Nodes, ProcessAliases, Protocol):
         """Return the exit status of each past JVM, oldest first; 128 + n means signal n."""
 
 
-@renamed_methods(mend="remove_filters")
-class Links(Nodes, LinkAliases, Protocol):
+class Links(Nodes, Protocol):
     """Packet filtering between nodes, and between brokers and clients."""
 
     def cut(
@@ -272,14 +260,6 @@ class Links(Nodes, LinkAliases, Protocol):
         """Probe each broker's client listener from this machine; results are by node id."""
 
 
-class Disks(Nodes, DiskAliases, Protocol):
-    """`Nodes` with deprecated methods for log files. Use the functions in `faults.power_loss`."""
-
-
-class GarbageCollections(Nodes, GarbageCollectionAliases, Protocol):
-    """`Nodes` with deprecated methods for GC pauses. Use the functions in `faults.gc_pause`."""
-
-
 class ClusterMetadata(Protocol):
     """Kafka's metadata about topics and the controller."""
 
@@ -306,7 +286,7 @@ class ClusterMetadata(Protocol):
         """Return the active controller, or None if no node knows of one."""
 
 
-class Cluster(Processes, Links, Disks, GarbageCollections, ClusterMetadata, Protocol):
+class Cluster(Processes, Links, ClusterMetadata, Protocol):
     """A running cluster, as used by scenarios, faults and targets.
 
     Metadata comes from Kafka. Processes, links and files are inspected through the fault agent.

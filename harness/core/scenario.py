@@ -18,7 +18,6 @@ from harness.core.support.input_limits import DAY_S, MAX_RUN_S
 from harness.core.support.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
 from harness.core.workload_hooks import workload_hooks
-from harness.deprecated.members import renamed_field
 
 LONGEST_WAIT_S = 30.0
 """The default time that a step waits for its event."""
@@ -107,7 +106,6 @@ class Schedule(Protocol):
         """Return the steps sorted by time. The same seed must give the same steps."""
 
 
-@renamed_field("settle_s", "full_isr_within_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scenario:
     """An experiment: a cluster, a contract, a workload and a schedule of faults.

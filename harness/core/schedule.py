@@ -23,7 +23,6 @@ from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.scenario import Scenario, Schedule, Step, check_dense
 from harness.core.support.input_limits import MAX_STEPS
 from harness.core.support.rotation import cycled
-from harness.deprecated.members import renamed_field
 
 CHECKLIST_S = 1800.0
 """The default duration of a checklist. Only a shorter one limits its cases."""
@@ -100,7 +99,6 @@ def explicit_steps(schedule: Schedule) -> tuple[Step, ...] | None:
     return schedule.script if isinstance(schedule, Script) else None
 
 
-@renamed_field("quiet_s", "gap_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mix:
     """Random faults on random targets, alone or in patterns, separated by quiet gaps.

@@ -9,7 +9,6 @@ from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.support.registry import Registry
 from harness.core.version import Versions
-from harness.deprecated.members import renamed_field
 from harness.lab.finding import Test
 from harness.lab.lab import Lab
 from harness.lab.variation import Variation
@@ -43,7 +42,6 @@ class Expectation:
     test: Test
 
 
-@renamed_field("settle_s", "full_isr_within_s")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """A statement about Kafka, and the script that tests it.

@@ -12,7 +12,6 @@ from typing import Any
 from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.coordinators import transactional_id_in_run
-from harness.deprecated.members import lab_aliases
 from harness.journals.run_info import ClientInfo, add_client
 from harness.lab.clients import (
     Batch,
@@ -35,7 +34,6 @@ from workloads.send_poll import FIRST_CONSUMER, FIRST_PRODUCER
 __all__ = ["Lab", "letter"]
 
 
-@lab_aliases
 class Lab(FaultActions):
     """The cluster of a claim, with one topic that is named after the claim.
 

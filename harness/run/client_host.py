@@ -15,7 +15,6 @@ from typing import IO, Protocol
 from harness.core.clients.library import CLIENT_COMMAND, ClientRuntime
 from harness.core.secrets.commands import password_variables
 from harness.core.workload import ClientSpec
-from harness.deprecated.moved_modules import MOVED_MODULES
 from harness.processes.masked_log import MaskedLog
 
 _CAN_SHARE = frozenset(
@@ -81,7 +80,7 @@ def start(clients: Sequence[tuple[str, Path]], runtime: ClientRuntime) -> list[S
     with log.stream:
         if not others:
             ((module, settings),) = clients
-            command = [MOVED_MODULES.get(module, module), str(settings)]
+            command = [module, str(settings)]
             return [Started(_popen(command, runtime, log, subprocess.PIPE), log.drain)]
         for path in others:
             path.hardlink_to(first)

@@ -102,14 +102,12 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     )
     parser.add_argument(
         "--trials",
-        "--goes",
         type=int,
         help="trials on the affected version; 0 only shows stored results; default: 3, or 1 for "
         "seeded bugs",
     )
     parser.add_argument(
         "--fixed-trials",
-        "--fixed-goes",
         type=int,
         default=1,
         help="trials on the fixed version, at most --trials; 0 also postpones the replays",

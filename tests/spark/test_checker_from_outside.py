@@ -11,7 +11,6 @@ from harness.cli.main import app
 from harness.core.verdict import Verdict
 from tests.spark.ops import Folder, Rec, filler, final, info, ok, poll
 from verifiers.checks.checker import CHECKERS
-from verifiers.op_history.job import verify_histories
 from verifiers.report import write_report
 from verifiers.verdict.job import verify, write_verdict
 
@@ -28,8 +27,7 @@ MODULE = '''
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
-from verifiers.checks.checker import Severity, checker, offences
-from verifiers.facts.history.shared import shared_frame
+from kafka_chaos import Severity, checker, offences, shared_frame
 
 
 @shared_frame("first_of_each")
@@ -50,57 +48,22 @@ def first_record_polled(first_of_each: DataFrame) -> DataFrame:
     first = first_of_each.select("topic", "partition", "first.*")
     return offences(first.where((F.col("offset") == 0) & (F.col("partition") == 0)), detail={})
 '''
-
-OLD_MODULE = '''
-from pyspark.sql import functions as F
-
-from verifiers.checking.checker import checker, offences
-from verifiers.checking.story import read_story
-
-
-@checker("old-style")
-def old_style(values):
-    """Return the sends that were read although their outcome is unknown."""
-    return offences(values.where(F.col("type") == "info"), offset="first", detail=read_story())
-'''
-OLD_OP_MODULE = '''
-from pyspark.sql import functions as F
-
-from verifiers.ops.checker import op_checker, op_offences
-
-
-@op_checker("old-op-style")
-def old_op_style(ops, mops, committed, log, values, versions, writers, reads, steps):
-    """Return the value 7."""
-    rows = writers.where(F.col("value") == 7).join(log, ["run", "key", "value"])
-    return op_offences(
-        rows, value=F.col("value"), op=F.col("op"), at_offsets=F.array("offset"), by=F.col("type")
-    )
-'''
 ENTRY_POINTS = """
 [kafka_chaos.checkers]
 first = odd_checkers
-old = old_checkers
-[kafka_chaos.op checkers]
-old = old_op_checkers
 """
 
-pytestmark = [
-    pytest.mark.usefixtures("spark", "own_checkers"),
-    pytest.mark.filterwarnings("ignore:verifiers.*deprecated:DeprecationWarning"),
-]
+pytestmark = pytest.mark.usefixtures("spark", "own_checkers")
 
 
 @pytest.fixture
 def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """Install a package with one current and two deprecated checkers; name the current one."""
+    """Install a package with a checker, and return the checker's name."""
     site = tmp_path / "site"
     about = site / "odd_checkers-1.0.dist-info"
     about.mkdir(parents=True)
-    sources = {"odd_checkers": MODULE, "old_checkers": OLD_MODULE, "old_op_checkers": OLD_OP_MODULE}
-    for module, source in sources.items():
-        (site / f"{module}.py").write_text(source, encoding="utf-8")
-        monkeypatch.delitem(sys.modules, module, raising=False)
+    (site / "odd_checkers.py").write_text(MODULE, encoding="utf-8")
+    monkeypatch.delitem(sys.modules, "odd_checkers", raising=False)
     (about / "METADATA").write_text("Metadata-Version: 2.1\nName: odd-checkers\nVersion: 1.0\n")
     (about / "entry_points.txt").write_text(ENTRY_POINTS)
     # What this process has loaded before is kept, and found again after the test.
@@ -124,8 +87,6 @@ def test_a_checker_of_another_package_is_run_verified_and_reported(
     page = (path / "report.html").read_text(encoding="utf-8")
 
     assert (report.verdict, report.checkers[installed]) == (Verdict.INVALID, "ran")
-    (old,) = report.anomalies["old-style"].examples
-    assert (old.offset, old.detail["send_type"]) == (1, "info")
     assert report.reasons[:1] == (
         f"{installed} was found 1 time: An anomaly without rules is always forbidden "
         "(the default).",
@@ -135,32 +96,6 @@ def test_a_checker_of_another_package_is_run_verified_and_reported(
     )
     assert f'id="anomaly-{installed}"' in page
     assert f'name="{installed}"' in (path / "junit.xml").read_text(encoding="utf-8")
-
-
-@pytest.mark.nightly
-def test_an_op_checker_of_the_first_release_finds_its_anomaly(
-    installed: str, tmp_path: Path
-) -> None:
-    events = [
-        ("invoke", "send", [["send", "k", 7]]),
-        ("ok", "send", [["send", "k", [3, 7]]]),
-        ("invoke", "poll", [["poll"]]),
-        ("ok", "poll", [["poll", {"k": [[3, 7]]}]]),
-    ]
-    history = tmp_path / "history.jsonl"
-    history.write_text(
-        "".join(
-            json.dumps({"index": index, "process": 0, "type": type_, "f": f, "value": value}) + "\n"
-            for index, (type_, f, value) in enumerate(events)
-        )
-    )
-
-    (result,) = verify_histories([history], master="local[2]", say=lambda _: None)
-
-    assert (result.verdict, list(result.anomalies)) == (Verdict.INVALID, ["old-op-style"])
-    assert [example.to_json() for example in result.anomalies["old-op-style"].examples] == [
-        {"key": "k", "value": 7, "op": 1, "at-offsets": [3], "by": "ok"}
-    ]
 
 
 def test_a_checker_of_another_package_is_listed_with_what_contracts_permit_of_it(

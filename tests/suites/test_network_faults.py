@@ -41,7 +41,7 @@ TOPIC = "network"
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
-    spec = ClusterSpec(brokers=4, security="ssl", racks=2, fake_clock=True, cgroup_access=True)
+    spec = ClusterSpec(brokers=4, security="ssl", racks=2, fake_clock=True)
     with launch(spec, folder=tmp_path_factory.mktemp("cluster")) as started:
         started.create_topic(
             TopicSpec(

@@ -24,7 +24,6 @@ from harness.core.cluster import (
 )
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.deprecated.fault_methods import FaultMethodAliases
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -46,7 +45,7 @@ def witness(
 
 
 @dataclass
-class FakeCluster(FaultMethodAliases):
+class FakeCluster:
     ignores_damage: bool = False
     is_idle: bool = False
     fails_to_heal: bool = False

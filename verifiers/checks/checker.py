@@ -3,7 +3,6 @@
 A checker requests frames by naming its parameters after them. docs/reference/frames.md lists them.
 """
 
-import inspect
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
@@ -103,9 +102,7 @@ class Checker:
         return one if count == 1 else many
 
 
-CHECKERS: Registry[Checker] = Registry(
-    "checker", "verifiers.checks.anomalies", deprecated_group="kafka_chaos.op checkers"
-)
+CHECKERS: Registry[Checker] = Registry("checker", "verifiers.checks.anomalies")
 
 
 def checker(  # noqa: PLR0913 (optional keywords of a public decorator)
@@ -162,10 +159,6 @@ def checker(  # noqa: PLR0913 (optional keywords of a public decorator)
 
 def _names(given: str | Sequence[str]) -> tuple[str, ...]:
     return (given,) if isinstance(given, str) else tuple(given)
-
-
-def frames_wanted(check: Find) -> tuple[str, ...]:
-    return tuple(inspect.signature(check).parameters)
 
 
 def checkers_of_runs() -> list[str]:

@@ -2,18 +2,13 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
 
 from harness.core.app.model import Guarantee
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers
-from harness.deprecated.modules import aliases
 from harness.journals.internal_topics import ReplicationSettings, settings_at_creation
 from verifiers.oracle.causes import Cause
-
-if not TYPE_CHECKING:
-    __getattr__ = aliases(__name__)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -18,7 +18,6 @@ import pyarrow.parquet as pq
 from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.op import producer_of
-from harness.deprecated.members import renamed_members
 from harness.journals.run_dir import RunDir
 from harness.journals.samples import SAMPLES
 from verifiers.facts.replicas.copied import Replica, read_copied
@@ -108,7 +107,6 @@ class Record:
         return f"{partition_name(self.topic_partition)} @{self.offset}"
 
 
-@renamed_members(in_words="description")
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AnomalyRow:
     """An actual or expected row of `anomalies/`. Equality ignores `detail` and `because`.
@@ -147,12 +145,6 @@ def read_violations(anomalies: Path) -> list[AnomalyRow]:
     return [AnomalyRow(**{**row, "detail": dict(row["detail"])}) for row in rows]
 
 
-@renamed_members(
-    cuts_by_faults="truncations_by_faults",
-    demand_transactions="require_transactions",
-    plain="clean",
-    some_plain="some_clean",
-)
 class RunContents:
     """A sealed run that injections choose from. `found` holds the run's own violations."""
 

@@ -15,7 +15,6 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from harness.core.support.grouping import by_key
-from harness.deprecated.members import renamed_members
 from harness.history.seal import INVENTORY
 from harness.journals.files import JsonFile, LinesFile
 from harness.journals.final_read import ENDS, FinalReadRange
@@ -56,7 +55,6 @@ def copy_run(source: Path, target: Path, *, raw: bool) -> None:
                 (target / below / name).symlink_to((here / name).resolve())
 
 
-@renamed_members(cut_last_row="remove_last_row")
 class RunCopy:
     """One copy of a run. Changes to its history are written by `finish`."""
 

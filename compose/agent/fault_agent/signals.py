@@ -91,14 +91,6 @@ def hold_down(container_pid: int, lease: object = None) -> Response:
     return {"process": process_fields(jvm_of(container_pid))}
 
 
-@command
-def wish(container_pid: int, wish: str, lease: object = None) -> Response:
-    """The earlier name of `start_process` ("up") and `hold_down` ("down")."""
-    if wish not in ("up", "down"):
-        raise AgentError(f"The wish {wish!r} is neither 'up' nor 'down'.")
-    return (start_process if wish == "up" else hold_down)(container_pid, lease)
-
-
 @undoes("continue")
 def _continue(action: Action) -> str | None:
     target = exact_process(action.pid, action.start_ticks)

@@ -50,7 +50,6 @@ from harness.core.cluster import (
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.kafka.log_layouts import in_default_layout
-from harness.deprecated.members import renamed_methods
 from harness.journals.coverage import COVERED_BUILDS, CoveredBuilds
 from harness.journals.processes import PROCESSES
 from harness.journals.quorum import QUORUM
@@ -67,7 +66,6 @@ _PROBE_TIMEOUT_S = 3.0
 _LOG_LINES = 100_000
 
 
-@renamed_methods(said="server_log", ending="shutting_down", mend="remove_filters")
 class DockerCluster(AgentCluster):
     """A cluster of containers. `launch.launch` starts one; `shut_down` removes it.
 

@@ -19,17 +19,14 @@ T = TypeVar("T")
 class Registry(Generic[T], Mapping[str, T]):
     """Entries of one `kind`, such as "fault", discovered by importing the modules of `package`.
 
-    Other distributions add entries through the entry-point group `kafka_chaos.<kind>s`, or
-    through `deprecated_group`, which an earlier release offered. If `is_replaceable`, a custom
-    entry wins over a built-in one of the same name, so that a new built-in breaks no extension.
+    Other distributions add entries through the entry-point group `kafka_chaos.<kind>s`. If
+    `is_replaceable`, a custom entry wins over a built-in one of the same name, so that a new
+    built-in breaks no extension.
     """
 
-    def __init__(
-        self, kind: str, package: str, *, deprecated_group: str = "", is_replaceable: bool = False
-    ) -> None:
+    def __init__(self, kind: str, package: str, *, is_replaceable: bool = False) -> None:
         self._kind = kind
         self._package = package
-        self._deprecated_group = deprecated_group
         self._is_replaceable = is_replaceable
         self._has_extensions = False
         self._entries: dict[str, T] = {}
@@ -84,10 +81,7 @@ class Registry(Generic[T], Mapping[str, T]):
         from importlib import metadata
 
         kind = self._kind.replace(" ", "_")
-        entry_points = [*metadata.entry_points(group=f"kafka_chaos.{kind}s")]
-        if self._deprecated_group:
-            entry_points += metadata.entry_points(group=self._deprecated_group)
-        for entry_point in entry_points:
+        for entry_point in metadata.entry_points(group=f"kafka_chaos.{kind}s"):
             try:
                 entry_point.load()
             except ImportError as error:

@@ -484,8 +484,7 @@ def test_a_closed_port_is_reported_as_refused(listener: socket.socket) -> None:
         ("cut", '{"lease": "1", "rules": [{}]}', "container_pid must be an integer, not None"),
         ("signal", '{"container_pid": 7, "signal": "SIGFOO"}', "SIGFOO"),
         ("signal", '{"container_pid": 7, "signal": "SIGKILL"}', "no JVM"),
-        ("wish", '{"container_pid": 7, "wish": "sideways"}', "sideways"),
-        ("wish", '{"container_pid": 7, "wish": "down"}', "takes no wishes"),
+        ("hold_down", '{"container_pid": 7}', "takes no wishes"),
         ("gc_storm", '{"container_pid": 7, "duration_ms": 0}', "cannot last 0 ms"),
         ("gc_storm", '{"container_pid": 7, "duration_ms": 10}', "no JVM"),
         ("mbeans", '{"container_pid": 7, "names": []}', "Name one MBean"),
@@ -554,7 +553,7 @@ RULE = {"container_pid": 10, "peers": ["10.0.0.2"], "ports": None}
         ("signal", {"signal": "SIGSTOP"}, (signals, "send"), "continue"),
         ("signal", {"signal": "SIGKILL"}, (signals, "send"), "start"),
         ("signal", {"signal": "SIGTERM"}, (signals, "send"), "start"),
-        ("wish", {"wish": "down"}, (signals, "tell_supervisor"), "start"),
+        ("hold_down", {}, (signals, "tell_supervisor"), "start"),
         ("cut", {"rules": [RULE]}, (network, "add_chain"), "mend"),
         ("gc_storm", {"duration_ms": 10}, (attach, "load"), "gc_stop"),
     ],
@@ -709,9 +708,9 @@ def test_answers_are_forgotten_when_another_fault_takes_the_leases_id(leases: Le
 
 @pytest.mark.parametrize("request_id", ["../2", "", "x" * 41])
 def test_an_invalid_request_number_is_rejected(broker: Leases, request_id: str) -> None:
-    given = {"container_pid": 10, "wish": "down", "lease": LEASE, "request": request_id}
+    given = {"container_pid": 10, "lease": LEASE, "request": request_id}
 
-    answer = program.perform("wish", json.dumps(given))
+    answer = program.perform("hold_down", json.dumps(given))
 
     assert "not a request id" in answer["error"]
     assert broker.all() == []

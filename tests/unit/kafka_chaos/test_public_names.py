@@ -21,10 +21,10 @@ NAMES = """
     Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec
     CommitsRest CommitsResume Compacted Condition ConfigChange ConnectionReset ConsumerGroup
     Contract ContractRule Controller ControllerElected CoordinatorElected CoordinatorOf CorruptBatch
-    CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Disks Divided EachRole
+    CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Divided EachRole
     EndpointError EnvironmentBroken ErrorSweep Event Evidence EvidenceLabel Expectation Fault
     FaultHit
-    FaultTraits FetchStall FollowerOf GarbageCollections GcPause GroupRebalances HandshakeFailure
+    FaultTraits FetchStall FollowerOf GcPause GroupRebalances HandshakeFailure
     HealFailed Healed
     HistoryUnreadable HistoryVerdict Hit
     HostVanish InterruptedRestart IoErrorAt IsrButOneFollower

@@ -271,7 +271,7 @@ def test_the_bugs_of_the_second_set_get_one_trial(bench, tmp_path):
     [
         (("--bug", HELD_OUT), "add --set second"),
         (("--bug", BUG.id, HELD_OUT), "is in the set second, not tuning"),
-        (("--set", "held-out", "--goes", "2"), "gets one trial"),
+        (("--set", "held-out", "--trials", "2"), "gets one trial"),
         (("--set", "held-out", "--without", "successor"), "gets one trial"),
     ],
 )

@@ -162,8 +162,6 @@ def test_operations_that_need_a_container_are_rejected(cluster: OutsideCluster) 
     for name in ("process_of", "layout_of", "writable_log_dirs"):
         with pytest.raises(ClusterBroken, match=f"outside Docker, so {name} cannot be used"):
             getattr(cluster, name)(broker)
-    with pytest.warns(DeprecationWarning, match="log_sizes"), pytest.raises(ClusterBroken):
-        cluster.log_sizes(broker)
 
 
 def test_a_log_ends_for_clients_where_it_is_committed(

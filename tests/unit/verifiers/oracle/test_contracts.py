@@ -217,7 +217,7 @@ def test_a_single_replica_loses_nothing_by_a_kill_even_under_acks_1() -> None:
 def test_the_page_is_up_to_date() -> None:
     text = (ROOT / "docs/reference/contracts.md").read_text(encoding="utf-8")
 
-    assert text == markdown_page(), "`make contracts` writes it anew."
+    assert text == markdown_page(), "`make pages` regenerates it."
 
 
 def test_the_page_is_written_to_the_given_path(tmp_path: Path) -> None:
