@@ -110,8 +110,8 @@ def test_a_verifier_without_a_checker_fails(tmp_path: Path, checkers: dict[str, 
 def test_a_checker_that_reports_extra_violations_fails(
     tmp_path: Path, checkers: dict[str, Any]
 ) -> None:
-    def phantom(values: DataFrame) -> DataFrame:
-        return offences(values.where(F.col("polls") + F.col("finals") > 0), detail={})
+    def phantom(suspect_records: DataFrame) -> DataFrame:
+        return offences(suspect_records.where(F.col("polls") + F.col("finals") > 0), detail={})
 
     path = write_plain(tmp_path / "run")
     checkers["phantom"] = replace(checkers["phantom"], find=phantom)

@@ -41,18 +41,18 @@ def test_custom_checkers_are_executed_although_a_frame_is_empty(tmp_path, monkey
         return offences(first.join(rows.select("process"), "process", "left_anti"), detail={})
 
     @checker("with-answers")
-    def with_answers(sends, answers):
-        return first_sends_except(sends, answers)
+    def with_answers(sends, error_responses):
+        return first_sends_except(sends, error_responses)
 
     @checker("with-producing")
-    def with_producing(sends, producing):
-        return first_sends_except(sends, producing)
+    def with_producing(sends, reordered_sends):
+        return first_sends_except(sends, reordered_sends)
 
     @checker("with-parts")
-    def with_parts(sends, parts):
-        return first_sends_except(sends, parts)
+    def with_parts(sends, suspect_txn_sends):
+        return first_sends_except(sends, suspect_txn_sends)
 
-    checker("opted-in", skip_if_empty="answers")(with_answers)
+    checker("opted-in", skip_if_empty="error_responses")(with_answers)
     calls = _spy_on_plans(execution, monkeypatch)
 
     report = verify(unpack("fc66309e-valid", tmp_path), master="local[2]")
@@ -70,8 +70,8 @@ def test_a_custom_checker_is_executed_on_an_op_history_that_screening_clears(mon
     monkeypatch.setattr(CHECKERS, "_entries", {})
 
     @checker("was-read")
-    def was_read(values):
-        return offences(values.where("finals > 0"), detail={})
+    def was_read(suspect_records):
+        return offences(suspect_records.where("finals > 0"), detail={})
 
     checker("needs-sends")(lambda sends: sends)
     checker("misspelt", skip_if_empty="opps")(was_read)

@@ -229,7 +229,7 @@ def broken_checker() -> Any:
     CHECKERS._entries.update(known)
 
 
-def crash_at_once(values: DataFrame) -> DataFrame:
+def crash_at_once(suspect_records: DataFrame) -> DataFrame:
     raise ZeroDivisionError("nothing to divide")
 
 

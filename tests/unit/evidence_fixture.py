@@ -127,11 +127,11 @@ class Given:
                 name: [{}]
                 for name in (
                     "watermarks",
-                    "ceilings",
+                    "read_limits",
                     "recoveries",
-                    "processes",
+                    "node_exits",
                     "elections",
-                    "explanations",
+                    "error_windows",
                 )
             },
             "clients": [{"exit_code": 0}],

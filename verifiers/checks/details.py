@@ -9,7 +9,7 @@ from verifiers.oracle.reasons import CLIENT_S
 
 
 def send_details() -> dict[str, Column]:
-    """Return the details of a `values` row: its send and its last read."""
+    """Return the details of a `suspect_records` row: its send and its last read."""
     return {
         "producer": F.coalesce(F.col("process"), producer_of(F.col("value"))),
         "sequence": sequence_of(F.col("value")),
@@ -27,7 +27,7 @@ def read_details() -> dict[str, Column]:
 
 
 def pair_details() -> dict[str, Column]:
-    """Return the details of a `producing` row: both sends and their offsets."""
+    """Return the details of a `reordered_sends` row: both sends and their offsets."""
     return {
         "after_sequence": sequence_of(F.col("prev_value")),
         **columns(producer="process", sequence="op"),
@@ -36,7 +36,7 @@ def pair_details() -> dict[str, Column]:
 
 
 def pair_span() -> Column:
-    """Return the span of a `producing` row. Its sends were in flight at about the same time."""
+    """Return the span of a `reordered_sends` row, whose sends were in flight together."""
     now_ns, client_ns = F.col("complete_ns"), round(CLIENT_S * 1e9)
     return written(now_ns - client_ns, now_ns + client_ns)
 
@@ -52,7 +52,7 @@ def input_span(until_ns: Column | None = None, *, since_ns: Column | None = None
 
 
 def difference_details() -> dict[str, Column]:
-    """Return the details of a `differences` row: the two replicas and what each holds."""
+    """Return the details of a `replica_differences` row: the two replicas and what each holds."""
     return columns(
         *("broker", "other_broker", "epoch", "other_epoch", "holds", "other_holds"),
         last_offset="last",

@@ -58,7 +58,6 @@ class Frame:
     Attributes:
         meaning: Markdown; its first sentence says what a row is.
         columns: None for a custom frame that declares none.
-        old_name: its name in earlier releases, which checkers may still use.
         build: returns it, or None if it has no rows.
         derive: builds it from other frames, when it is first requested.
         feature: builds it, for the runs to which that feature applies.
@@ -72,7 +71,6 @@ class Frame:
     name: str
     meaning: str
     columns: StructType | None
-    old_name: str = ""
     build: Callable[[FrameSources], DataFrame | None] | None = None
     derive: FrameMaker | None = None
     feature: str = ""
@@ -111,14 +109,11 @@ class Frame:
 
 
 FRAMES: Registry[Frame] = Registry("frame", "verifiers.checks.frames")
-_RENAMED: dict[str, str] = {}
 
 
 def declare(name: str, meaning: str, columns: StructType | None, **fields: Any) -> None:  # noqa: ANN401 (the fields of Frame)
     """Register a built-in frame."""
-    frame = FRAMES.register(name)(Frame(name=name, meaning=meaning, columns=columns, **fields))
-    if frame.old_name:
-        _RENAMED[frame.old_name] = name
+    FRAMES.register(name)(Frame(name=name, meaning=meaning, columns=columns, **fields))
 
 
 def shared_frame(
@@ -143,13 +138,12 @@ def is_built_in(function: FrameMaker) -> bool:
 
 
 def frame_named(name: str, requester: FrameMaker | None = None) -> Frame:
-    """Return the frame that a function means by a current or old name, or raise UsageError."""
+    """Return the frame that a function means by a name, or raise UsageError."""
     FRAMES.load()
     if requester is not None and not is_built_in(requester) and _CUSTOM + name in FRAMES:
         custom = FRAMES[_CUSTOM + name]
         if custom.derive is not requester:
             return custom
-    name = _RENAMED.get(name, name)
     if name not in FRAMES:
         for feature, each in FEATURES.items():
             if name in each.frames:
@@ -163,7 +157,7 @@ def requested_by(function: FrameMaker) -> dict[str, Frame]:
 
 
 class Frames(Mapping[str, DataFrame]):
-    """The frames of one job, by current or old name. Derived frames are built on demand."""
+    """The frames of one job, by name. Derived frames are built on demand."""
 
     def __init__(self, spark: SparkSession, by_name: Mapping[str, DataFrame | None]) -> None:
         self._spark = spark

@@ -17,7 +17,7 @@ TURNS_SCHEMA = struct(
     prev_op=LONG, prev_offset=LONG, prev_value=LONG, prev_ns=LONG, mode=TEXT, internal=BOOL,
     due=LONG, skipped=LONG, kind=TEXT, is_kept=BOOL,
 )  # fmt: skip
-"""The schema of `turns` as checkers receive it."""
+"""The schema of `poll_jumps`."""
 JUMPS_SCHEMA = struct(TURNS_SCHEMA, reset_to=LONG)
 
 RESETS = ("start", "assign", "subscribe", "seek", "crash")
@@ -205,7 +205,7 @@ def jump_kind() -> Column:
 
 
 def jump_span() -> Column:
-    """Return the span of a `turns` row.
+    """Return the span of a `poll_jumps` row.
 
     A consumer can come across a lost record at any time. A gap next to one may even have been read
     before the loss: it held a marker, whose offset a record has reused since.
@@ -224,7 +224,7 @@ def jump_details() -> dict[str, Column]:
 
 
 def poll_details() -> dict[str, Column]:
-    """Return the details of a `turns` row: both records, their polls and the number skipped."""
+    """Return the details of a `poll_jumps` row: both records, their polls and the count skipped."""
     before = {f"after_{name}": f"prev_{name}" for name in ("offset", "value", "ns")}
     skipped = F.when(F.col("skipped") > 0, F.col("skipped"))
     return columns(poll="op", after_poll="prev_op", **before) | {"skipped": skipped}

@@ -147,7 +147,7 @@ def _facts(**facts: Column | str) -> Column:
 def values_of_topics(
     values: DataFrame, committed: DataFrame, gone: DataFrame, tool_logs: Collection[int] = ()
 ) -> DataFrame:
-    """Convert the `values` and `committed` of VersionFrames to a run's `values` DataFrame.
+    """Convert the `values` and `committed` of VersionFrames to the frame `suspect_records`.
 
     `gone` is the result of `vanished`. In the runs listed in `tool_logs`, the converter has
     decided: an unread value is lost if it has an offset, and unseen otherwise.

@@ -58,9 +58,9 @@ def load_run(run_dir: Path, queries: Queries | None = None, skip: Sequence[str] 
     notes = taken_notes(causes)
     windows = cause_windows(events, causes)
     rows: dict[str, Sequence[Mapping[str, Any]]] = {
-        "ceilings": _trusted_ceilings(timeline.rows["ceilings"], events, windows),
+        "read_limits": _trusted_ceilings(timeline.rows["read_limits"], events, windows),
         "loss_causes": causes,
-        "taken_commits": taken_commits(events),
+        "commit_truncations": taken_commits(events),
         "clients": [{**row, **notes} for row in timeline.rows["clients"]],
     }
     circumstances = circumstances_of(

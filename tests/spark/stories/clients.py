@@ -127,7 +127,7 @@ STORIES = (
         title="bytes that a fault has damaged do not match their checksum",
         why="CORRUPT_MESSAGE is what a checksum is for",
         ops=[refused(info(1, 0), "INVALID_MSG"), told(9, "_BAD_MSG: Local: Bad message format")],
-        timeline={"explanations": [explained(1, "bytes", 0, 9), explained(9, "bytes", 0, 9)]},
+        timeline={"error_windows": [explained(1, "bytes", 0, 9), explained(9, "bytes", 0, 9)]},
     ),
     Story(
         title="bytes that nothing has damaged must match their checksum",

@@ -31,7 +31,7 @@ STORIES = (
         title="a broker whose clock is shifted may reject a timestamp",
         why="KIP-937",
         ops=[refused(info(1, 0), "INVALID_TIMESTAMP")],
-        timeline={"explanations": [explained(1, "timestamp", 0, 9)]},
+        timeline={"error_windows": [explained(1, "timestamp", 0, 9)]},
     ),
     Story(
         title="without a shifted clock, a rejected timestamp is a matter of settings",

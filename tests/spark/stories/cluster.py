@@ -231,12 +231,12 @@ CLUSTER = (
     Story(
         title="processes that run have nothing to tell",
         why=_ENDS,
-        timeline={"processes": [process(), process(node=1, service="broker-1")]},
+        timeline={"node_exits": [process(), process(node=1, service="broker-1")]},
     ),
     Story(
         title="a process that ended by itself is found",
         why=_ENDS,
-        timeline={"processes": [process(), process("exited", 1, said="Shutdown broker")]},
+        timeline={"node_exits": [process(), process("exited", 1, said="Shutdown broker")]},
         finds=[
             row("broker-ended", "exited", topic=None, partition=None, at_s=9, node="2",
                 service="broker-2", status="1", said="Shutdown broker"),
@@ -246,7 +246,7 @@ CLUSTER = (
     Story(
         title="a process that somebody killed leaves the verdict open",
         why="signal(7): SIGKILL comes from outside",
-        timeline={"processes": [process(), process("killed", 137)]},
+        timeline={"node_exits": [process(), process("killed", 137)]},
         finds=[
             row("broker-ended", "killed", topic=None, partition=None, at_s=9, node="2",
                 service="broker-2", status="137"),
@@ -256,12 +256,12 @@ CLUSTER = (
     Story(
         title="a broker that refused no batch has nothing to tell",
         why=_CHECKSUM,
-        timeline={"refusals": [refused(0)]},
+        timeline={"rejected_batches": [refused(0)]},
     ),
     Story(
         title="a batch that a broker refused for its checksum is found",
         why=_CHECKSUM,
-        timeline={"refusals": [refused(0), refused(3)]},
+        timeline={"rejected_batches": [refused(0), refused(3)]},
         finds=[
             row("corrupt-batch", topic=None, partition=None, at_s=9, node="2", batches="3"),
         ],
@@ -270,7 +270,7 @@ CLUSTER = (
     Story(
         title="a batch that a broker refused where a fault changes bytes leaves the verdict open",
         why=_CHECKSUM,
-        timeline={"refusals": [refused(1, "damaged")]},
+        timeline={"rejected_batches": [refused(1, "damaged")]},
         finds=[
             row("corrupt-batch", "damaged", topic=None, partition=None, at_s=9, node="2",
                 batches="1"),

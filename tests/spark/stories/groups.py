@@ -429,7 +429,7 @@ STORIES = (
             title=f"a commit that is lost after power was lost {when} is {kind}",
             why="KIP-966: what is acknowledged is not flushed",
             ops=[*AUDITED, AUDIT, fetches(350, 0, asked_s=99)],
-            timeline={"taken_commits": [{"topic": TOPIC, "taken_ns": [*at_ns]}]},
+            timeline={"commit_truncations": [{"topic": TOPIC, "taken_ns": [*at_ns]}]},
             finds=[
                 row(
                     "lost-commit", kind, offset=1, process=350, at_s=8, committed_by="200",
@@ -514,7 +514,7 @@ STORIES = (
             title=f"a record given out again after power was lost {when} its commit is {kind}",
             why="KIP-966: what is acknowledged is not flushed",
             ops=GIVEN_AGAIN,
-            timeline={"taken_commits": [{"topic": TOPIC, "taken_ns": [at_ns]}]},
+            timeline={"commit_truncations": [{"topic": TOPIC, "taken_ns": [at_ns]}]},
             finds=[
                 row(
                     "consume-repeat", kind, offset=0, process=201, at_s=8, after_ns="4000000000",

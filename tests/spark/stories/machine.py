@@ -53,7 +53,7 @@ def gap(length_s, *, ends):
         title=f"a gap of {length_s} s {'ends' if ends else 'lasts'}",
         why=WHY,
         ops=timeline.read(at(100, ok(1, 0, 0)), at(100 + length_s, last)),
-        timeline={"demands": [timeline.demand(99, 101 + length_s, 30)]},
+        timeline={"availability_windows": [timeline.demand(99, 101 + length_s, 30)]},
     )
 
 

@@ -43,7 +43,7 @@ STORIES = (
             title=f"INVALID_RECORD is {'not ' * is_found}explained if the proxy returned {case}",
             why=_WHY,
             ops=[txn("ok", 1, 0), event(1, "error", detail="INVALID_RECORD: odd")],
-            timeline={"explanations": [NO_FAULT | {"returned": errors["clients"][0]["returned"]}]},
+            timeline={"error_windows": [NO_FAULT | {"returned": errors["clients"][0]["returned"]}]},
             finds=[
                 row("unexplained-answer", "record", topic=None, partition=None, process=1, at_s=1,
                     error="INVALID_RECORD", to="event", words="INVALID_RECORD: odd"),

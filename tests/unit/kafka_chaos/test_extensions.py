@@ -161,9 +161,9 @@ WHY = Reason("A lost host takes what it alone had seen.", "nobody")
         ),
     ),
 )
-def odd_value(values):
+def odd_value(suspect_records):
     """Return the values that are odd."""
-    return offences(values.where(F.col("value") % 2 == 1), detail={})
+    return offences(suspect_records.where(F.col("value") % 2 == 1), detail={})
 ''',
 }
 ENTRY_POINTS = """

@@ -196,7 +196,7 @@ declare(
     struct(
         group=TEXT, process=INT, topic=TEXT, partition=INT, from_ns=LONG, to_ns=LONG, ended_by=TEXT
     ),
-    old_name="tenures", feature=ownership.OWNERSHIP, why_empty=absences.of_ownerships,
+    feature=ownership.OWNERSHIP, why_empty=absences.of_ownerships,
 )
 declare(
     "owner_groups",

@@ -72,7 +72,7 @@ _declare(
     "One row per record that may be part of an anomaly. It omits records that were acknowledged "
     "once and read only at that offset, once by the final read, and unacknowledged sends that were "
     "never read. In an op history it also has correct records.",
-    _RECORDS, old_name="values", described_by=records.values, **_SCREENED,
+    _RECORDS, described_by=records.values, **_SCREENED,
 )
 _declare(
     "missing_records",
@@ -91,12 +91,12 @@ _declare(
         topic=TEXT, partition=INT, block=LONG, bits=LONG, final_bits=LONG, final_reads=LONG,
         alike=BOOL, witnessed=LONG,
     ),
-    old_name="log", described_by=offsets.log,
+    described_by=offsets.log,
 )
 _declare(
     "conflicting_offsets",
     "One row per offset at which more than one value was observed.",
-    offsets.SLOTS_SCHEMA, old_name="slots", described_by=offsets.slots, **_SCREENED,
+    offsets.SLOTS_SCHEMA, described_by=offsets.slots, **_SCREENED,
 )
 _declare(
     "poll_jumps",
@@ -105,7 +105,7 @@ _declare(
     "`is_kept`: no rebalance touched the partition of a subscribed consumer, or an assigned one "
     "was reset from a valid position. `reset_to`: the target of its offset reset, if it resumed "
     "there.",
-    JUMPS_SCHEMA, old_name="turns", described_by=order.turns, **_SCREENED,
+    JUMPS_SCHEMA, described_by=order.turns, **_SCREENED,
 )
 _declare(
     "jumps",
@@ -124,7 +124,7 @@ _declare(
         position=LONG, prev_op=LONG, prev_value=LONG, prev_position=LONG, prev_unsettled_ns=LONG,
         internal=BOOL, kind=TEXT,
     ),
-    old_name="producing", described_by=order.producing, **_SCREENED,
+    described_by=order.producing, **_SCREENED,
 )
 _declare(
     "aborted_reads",
@@ -135,7 +135,7 @@ _declare(
 declare(
     "txn_processes",
     "One row per process that ran transactions.",
-    struct(process=INT), old_name="transactors", derive=transactions.transactors,
+    struct(process=INT), derive=transactions.transactors,
 )
 _declare(
     "txn_reads",
@@ -158,7 +158,7 @@ _declare(
     "The sends of transactions that the final read may contain only partly. `found`: it has the "
     "record. `searched`: it covered the offset, and the record cannot have been removed. "
     "`untraced`: it may have been removed, and was neither acknowledged nor read.",
-    _TXN_SENDS, old_name="parts",
+    _TXN_SENDS,
 )
 _declare(
     "missing_txn_sends", "The `suspect_txn_sends` that were searched and not found.", _TXN_SENDS
@@ -175,7 +175,7 @@ _declare(
         process=INT, op=LONG, topic=TEXT, partition=INT, offset=LONG, time_ns=LONG, commits=TEXT,
         group=TEXT,
     ),
-    old_name="processing", why_empty=absences.of_processed_records,
+    why_empty=absences.of_processed_records,
 )
 declare(
     "error_responses",
@@ -185,7 +185,7 @@ declare(
         process=INT, error=TEXT, to=TEXT, topic=TEXT, partition=INT, value=LONG, time_ns=LONG,
         words=TEXT, family=TEXT,
     ),
-    old_name="answers", derive=answers,
+    derive=answers,
 )
 declare(
     "fatal_errors",
@@ -195,6 +195,6 @@ declare(
         slow_inits=ArrayType(struct(from_ns=LONG, to_ns=LONG)), init_begun_ns=LONG,
         previous_ns=LONG, error=TEXT, words=TEXT, open_ns=LONG,
     ),
-    old_name="fatals", derive=fatals,
+    derive=fatals,
 )
 # fmt: on

@@ -34,7 +34,6 @@ declare(
     "interleaved_sends",
     "One row per pair of consecutive sends of an op with another op's values between them.",
     STEPS_SCHEMA,
-    old_name="interleaved",
     inputs=Input.OP_HISTORY,
     is_screened=True,
 )

@@ -10,15 +10,9 @@ from verifiers.facts.replicas.locations import LOCATION_SCHEMA
 from verifiers.facts.replicas.log_defects import CORRUPTION_SCHEMA
 
 
-def _declare(name: str, meaning: str, columns: StructType, old_name: str) -> None:
+def _declare(name: str, meaning: str, columns: StructType) -> None:
     """Declare a frame that `comparison.compare` builds only if the replicas are not healthy."""
-    declare(
-        name,
-        meaning,
-        columns,
-        old_name=old_name,
-        build=lambda sources: sources.replicas.suspects.get(name),
-    )
+    declare(name, meaning, columns, build=lambda sources: sources.replicas.suspects.get(name))
 
 
 _declare(
@@ -27,13 +21,11 @@ _declare(
     "`same_records`: only their leader epochs differ. `in_sync`: `other_broker` was in the final "
     "ISR.",
     DIFFERENCE_SCHEMA,
-    old_name="differences",
 )
 _declare(
     "epoch_suspects",
     "All batches of the replicas whose leader epochs may be out of order.",
     BATCH_SCHEMA,
-    old_name="disordered",
 )
 declare(
     "bumped_batches",
@@ -48,19 +40,16 @@ _declare(
     "gap_suspects",
     "All batches of the partitions in which a replica has a gap or an overlap.",
     BATCH_SCHEMA,
-    old_name="disjoint",
 )
 _declare(
     "corrupt_batches",
     "One row per corrupt batch below the high watermark.",
     CORRUPTION_SCHEMA,
-    old_name="damaged",
 )
 _declare(
     "unmarked_txns",
     "One row per producer and partition whose leader has transactional batches without a marker.",
     UNMARKED_SCHEMA,
-    old_name="unmarked",
 )
 declare(
     "epochs",
@@ -74,7 +63,6 @@ declare(
     "One row per lost record with a known offset. `held_by` and `lacking` list the replicas, and "
     "the `cut_` columns the nearest logged truncations.",
     LOCATION_SCHEMA,
-    old_name="located",
     inputs=Input.ANY,
     build=lambda sources: sources.replicas.locations(
         sources.spark, sources.history.get("missing_records")

@@ -16,33 +16,23 @@ def _declare(
     name: str,
     meaning: str,
     *,
-    old_name: str = "",
     inputs: Input = Input.RUN_FOLDER,
     without_rows: Callable[[RunFacts], Absence] | Absence | None = None,
     why_empty: Callable[[RunFacts], Absence | None] | None = None,
 ) -> None:
-    """Declare a frame of `TimelineRows`, whose keys are the old names."""
-    key = old_name or name
-    schema = SCHEMAS[key]
+    """Declare a frame of `TimelineRows`."""
+    schema = SCHEMAS[name]
 
     def build(sources: FrameSources) -> DataFrame | None:
-        rows = [tuple(map(row.get, schema.names)) for row in sources.timeline[key]]
+        rows = [tuple(map(row.get, schema.names)) for row in sources.timeline[name]]
         return frame_of(sources.spark, rows, schema) if rows else None
 
     def why_no_rows(facts: RunFacts) -> Absence | None:
-        if facts.timeline.rows[key]:
+        if facts.timeline.rows[name]:
             return None
         return without_rows(facts) if callable(without_rows) else without_rows
 
-    declare(
-        name,
-        meaning,
-        schema,
-        old_name=old_name,
-        inputs=inputs,
-        build=build,
-        why_empty=why_empty or why_no_rows,
-    )
+    declare(name, meaning, schema, inputs=inputs, build=build, why_empty=why_empty or why_no_rows)
 
 
 def _unrecorded(what: str) -> Callable[[RunFacts], Absence]:
@@ -65,21 +55,18 @@ _declare(
     "read_limits",
     "One row per interval in which no consumer may receive a record of that leader epoch (which "
     "starts at offset `epoch_start`) at or above `high_watermark`.",
-    old_name="ceilings",
     without_rows=absences.of_read_limits,
 )
 _declare(
     "small_isr_windows",
     "One row per interval in which the leader knew that its ISR was too small. `producers` are "
     "the processes known to use acks=all; claims may use other settings than the run's contract.",
-    old_name="shortages",
     without_rows=absences.of_small_isr_windows,
 )
 _declare(
     "availability_windows",
     "One row per topic and interval in which its partitions must accept writes within the bound. "
     "One that `is_open` lasts until the end of the faults, and applies to later sends too.",
-    old_name="demands",
     without_rows=absences.of_availability_windows,
 )
 _declare(
@@ -93,7 +80,6 @@ _declare(
     "node_exits",
     "One row per node with a null `kind`, and one per exit under load that no fault explains. "
     "`status` is the exit status (128 + the signal number); `said` is the last error in its log.",
-    old_name="processes",
     without_rows=_unrecorded("the state of the broker processes"),
 )
 _declare(
@@ -101,7 +87,6 @@ _declare(
     "One row per broker whose count of batches rejected for a bad checksum is known at the start "
     "and later (cluster/refusals.jsonl): the increase, and when the last one was reported. `kind` "
     "is `damaged` if a fault may have corrupted bytes.",
-    old_name="refusals",
     without_rows=absences.of_rejected_batches,
 )
 _declare(
@@ -171,7 +156,6 @@ _declare(
 _declare(
     "commit_truncations",
     "One row per topic under test: when faults truncated any replica of the offsets topic.",
-    old_name="taken_commits",
 )
 _declare(
     "group_ends",
@@ -195,7 +179,6 @@ _declare(
     "error_windows",
     "One row per client and family of unexpected errors: the intervals in which faults explain it. "
     "`returned` is as in `clients`.",
-    old_name="explanations",
     without_rows=missing("no client has a history"),
 )
 _declare(

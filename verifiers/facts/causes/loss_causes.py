@@ -97,7 +97,7 @@ def counted_causes(
 
 
 def taken_commits(events: RunEvents) -> list[dict[str, Any]]:
-    """Return the rows of `taken_commits`: when faults truncated a replica of the offsets topic."""
+    """Return `commit_truncations`: when faults truncated a replica of the offsets topic."""
     if not events.timeline.states:
         # Without the leadership history, nothing is attributed to a fault.
         return []

@@ -10,19 +10,21 @@ _RECORD = ["topic", "value"]
 _TRUNCATION = ("cut_by", "cut_to", "cut_at_utc")
 
 
-def losses(values: DataFrame, located: DataFrame, loss_causes: DataFrame) -> DataFrame:
+def losses(
+    suspect_records: DataFrame, loss_locations: DataFrame, loss_causes: DataFrame
+) -> DataFrame:
     """Return the acknowledged records that the final read lacks.
 
-    Columns, in addition to those of `values` and `located`:
+    Columns, in addition to those of `suspect_records` and `loss_locations`:
         kind: the `lost-write` kind.
         lost_by: describes the first truncation known to be below the record, or else the earliest
             possible cause.
         cause_id: the id of that cause in `loss_causes` of verdict.json.
         cut_by, cut_to, cut_at_utc: the truncations that removed the record, or null. Only if the
-            causes are unknown, they are the nearest ones by offset, as in `located`.
+            causes are unknown, they are the nearest ones by offset, as in `loss_locations`.
     """
-    where = located.drop("partition")
-    explained = with_causes(lost(values).join(where, _RECORD, "left"), loss_causes)
+    where = loss_locations.drop("partition")
+    explained = with_causes(lost(suspect_records).join(where, _RECORD, "left"), loss_causes)
     truncation = {
         name: F.when(F.col("has_unknown_cause"), F.col(name)).when(
             F.size("truncations") > 0,
@@ -38,7 +40,8 @@ def with_causes(absent: DataFrame, loss_causes: DataFrame) -> DataFrame:
 
     It also adds `has_unknown_cause` and `truncations` (see `_explained`).
     `absent` needs topic, partition, offset, value, invoke_ns, complete_ns and reused_ns from
-    `values`, and held_by, lacking, replaced_on, marker and marker_at from `located`.
+    `suspect_records`, and held_by, lacking, replaced_on, marker and marker_at from
+    `loss_locations`.
     """
     rows = absent.withColumn("is_held", on_every_replica())
     explained = rows.join(_explained(rows, loss_causes), _RECORD, "left")

@@ -1,4 +1,4 @@
-"""Records that were read or written out of order: the frames `turns` and `producing`."""
+"""Records that were read or written out of order: `poll_jumps` and `reordered_sends`."""
 
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F

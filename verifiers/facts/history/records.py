@@ -201,9 +201,9 @@ def lost(values: DataFrame) -> DataFrame:
 def on_every_replica() -> Column:
     """Return whether every replica has a lost record, and nothing else at its offset.
 
-    Needs `held_by`, `lacking` and `replaced_on` from `located`. Before 0.11 a follower can append a
-    message set that starts below its log end offset, so a replica can have two records at one
-    offset, and it serves the older one.
+    Needs `held_by`, `lacking` and `replaced_on` from `loss_locations`. Before 0.11 a follower can
+    append a message set that starts below its log end offset, so a replica can have two records at
+    one offset, and it serves the older one.
     """
     none_lacks = F.coalesce(F.length("lacking"), F.lit(0)) == 0
     is_readable = none_lacks & F.col("replaced_on").isNull()

@@ -57,24 +57,26 @@ SCHEMAS = {
     "watermarks": struct(
         topic=TEXT, partition=INT, leader_epoch=INT, asked_ns=LONG, answered_ns=LONG, offset=LONG
     ),
-    "ceilings": struct(
+    "read_limits": struct(
         topic=TEXT, partition=INT, leader_epoch=INT, epoch_start=LONG, from_ns=LONG, to_ns=LONG,
         high_watermark=LONG, asked_ns=LONG,
     ),
-    "shortages": struct(
+    "small_isr_windows": struct(
         topic=TEXT, partition=INT, from_ns=LONG, to_ns=LONG, leader=INT, isr=TEXT,
         producers=ArrayType(INT),
     ),
-    "demands": struct(topic=TEXT, from_ns=LONG, to_ns=LONG, bound_ns=LONG, is_open=BOOL),
+    "availability_windows": struct(
+        topic=TEXT, from_ns=LONG, to_ns=LONG, bound_ns=LONG, is_open=BOOL
+    ),
     "recoveries": struct(
         topic=TEXT, partition=INT, kind=TEXT, missing=INT, leader=INT, isr=TEXT, caught_up_ns=LONG,
         from_ns=LONG, to_ns=LONG, bound_ns=LONG,
     ),
-    "processes": struct(
+    "node_exits": struct(
         topic=TEXT, node=INT, service=TEXT, kind=TEXT, status=INT, from_ns=LONG, to_ns=LONG,
         said=TEXT,
     ),
-    "refusals": struct(topic=TEXT, node=INT, kind=TEXT, at_ns=LONG, batches=LONG),
+    "rejected_batches": struct(topic=TEXT, node=INT, kind=TEXT, at_ns=LONG, batches=LONG),
     "elections": struct(topic=TEXT, epoch=INT, node=INT, told_by=TEXT, at_utc=TEXT),
     "voter_logs": struct(
         topic=TEXT, node=INT, kind=TEXT, offset=LONG, epoch=INT, crc=LONG, high_watermark=LONG,
@@ -103,7 +105,7 @@ SCHEMAS = {
         is_reset=BOOL, is_last_known=BOOL, is_lead=BOOL, is_cut_later=BOOL, is_of_coordinator=BOOL,
         cause_id=INT, producer=INT, cut_by=TEXT, cut_at_utc=TEXT,
     ),
-    "taken_commits": struct(topic=TEXT, taken_ns=ArrayType(LONG)),
+    "commit_truncations": struct(topic=TEXT, taken_ns=ArrayType(LONG)),
     "probes_behind": struct(
         topic=TEXT, partition=INT, time_ns=LONG, fetched=LONG, asked_ns=LONG, group=TEXT,
         offset=LONG, committed_ns=LONG,
@@ -116,7 +118,7 @@ SCHEMAS = {
         topic=TEXT, partition=INT, group=TEXT, committed=LONG, end=LONG, time_ns=LONG,
         still_s=DOUBLE, bound_s=DOUBLE, why=TEXT, members=TEXT, strangers=TEXT, state=TEXT,
     ),
-    "explanations": struct(
+    "error_windows": struct(
         process=INT, family=TEXT, begins_ns=ArrayType(LONG), ends_ns=ArrayType(LONG),
         returned=_RETURNED,
     ),
@@ -164,7 +166,11 @@ def read_rows(run: RunInput, replicas: Sequence[Replica]) -> TimelineRows:
     document: TimelineSection = {
         "source": timeline.source,
         "samples": len(timeline.samples),
-        "judged_s": {name: _seconds(rows[name]) for name in ("ceilings", "shortages", "demands")},
+        "judged_s": {
+            "ceilings": _seconds(rows["read_limits"]),
+            "shortages": _seconds(rows["small_isr_windows"]),
+            "demands": _seconds(rows["availability_windows"]),
+        },
         "recovery": recovery_in(run.info.recovery),
         **reaction_times(timeline, run.decided_faults, run.info.topics),
     }
@@ -208,12 +214,12 @@ def _rows(
     is_tiered = any(topic.cleanup.is_tiered for topic in run.info.topics)
     return {
         "watermarks": list(map(asdict, high_watermarks(timeline))) if is_monotone else [],
-        "ceilings": ceilings(timeline, starts) if is_monotone else [],
-        "shortages": [
+        "read_limits": ceilings(timeline, starts) if is_monotone else [],
+        "small_isr_windows": [
             {**shortage, "producers": producers}
             for shortage in (shortages(timeline, _least_isr(run)) if producers else ())
         ],
-        "demands": [
+        "availability_windows": [
             {
                 "topic": topic,
                 "from_ns": begin,
@@ -233,7 +239,7 @@ def _rows(
             | {"returned": errors_of(faults, client.process)}
             for client in read_clients(run.path)
         ],
-        "explanations": list(explanations(faults, processes, holders, is_tiered=is_tiered)),
+        "error_windows": list(explanations(faults, processes, holders, is_tiered=is_tiered)),
         "late_requests": list(late_requests(faults, processes, run.origin_ns)),
         **_rows_of_cluster(timeline, run),
     }
@@ -263,8 +269,8 @@ def _rows_of_cluster(timeline: Timeline, run: RunInput) -> dict[str, Sequence[Ma
         looping = looping_replicas(broker_logs(RunDir(run.path)), timeline.clock, run.info.recovery)
         return {
             "recoveries": recoveries(run.info.recovery, timeline.samples, looping, timeline.states),
-            "processes": read_processes(run, timeline.clock),
-            "refusals": read_refusals(run),
+            "node_exits": read_processes(run, timeline.clock),
+            "rejected_batches": read_refusals(run),
             "elections": read_elections(run.path / "cluster", timeline),
             "voter_logs": read_voter_logs(run, timeline.clock),
             "coordinators": coordinators,

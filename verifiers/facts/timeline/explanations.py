@@ -21,7 +21,7 @@ def explanations(
     *,
     is_tiered: bool = False,
 ) -> Iterator[Mapping[str, Any]]:
-    """Yield the rows of the `explanations` frame.
+    """Yield the rows of the `error_windows` frame.
 
     A fault counts from the moment it was scheduled, since a partial injection can do harm, until it
     is healed or the run ends. If `holders` gives the brokers with a replica, the disks and clocks

@@ -21,7 +21,7 @@ EpochStarts = Mapping[TopicPartition, Sequence[tuple[int, int]]]
 
 
 def shortages(timeline: Timeline, min_isr: int) -> list[_Row]:
-    """Return the `shortages` rows, without `producers`: when an ISR was certainly too small.
+    """Return `small_isr_windows`, without `producers`: when an ISR was certainly too small.
 
     An interval starts when the leader itself reports the small ISR, in agreement with the committed
     state, since a leader cannot act on metadata that it has not received. It ends before the next
@@ -74,7 +74,7 @@ def high_watermarks(timeline: Timeline) -> list[WatermarkSample]:
 
 
 def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
-    """Return the `ceilings` rows: the highest readable offset between consecutive samples.
+    """Return `read_limits`: the highest readable offset between consecutive samples.
 
     The high watermark never falls within a leader epoch, so a sample bounds all earlier reads in
     that epoch. Each interval is limited to the time when the epoch was certainly the latest,

@@ -116,7 +116,7 @@ def add_exit(copy: RunCopy, node: int, status: int, at_ns: int) -> None:
 @injection("corrupt-batch")
 def rejected_batch(copy: RunCopy) -> InjectedChange:
     """Add one to a broker's last count of batches rejected for their checksum."""
-    known = (row for row in copy.contents.timeline_rows["refusals"] if not row["batches"])
+    known = (row for row in copy.contents.timeline_rows["rejected_batches"] if not row["batches"])
     counter = first_of(known, "no broker reported zero rejected batches")
 
     def reject(samples: list[RefusalsSample]) -> list[RefusalsSample]:

@@ -56,7 +56,7 @@ def read_beyond_hw(copy: RunCopy) -> InjectedChange:
     clean = by_key(contents.clean, attrgetter("topic_partition"))
     beyond = (
         (record, bound)
-        for bound in contents.timeline_rows["ceilings"]
+        for bound in contents.timeline_rows["read_limits"]
         for record in clean.get((bound["topic"], bound["partition"]), ())
         if record.offset >= max(bound["high_watermark"], bound["epoch_start"])
         and not contents.has_any(("read-beyond-hw",), record.topic_partition)

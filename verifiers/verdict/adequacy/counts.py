@@ -78,7 +78,7 @@ def count(
 ) -> dict[int, Counted]:
     """Return the counts of each run in the job, by member number.
 
-    `values` and `log` are the shared frames of those names; `batches` has BATCH_SCHEMA.
+    `values` is `suspect_records`, `log` is `known_offsets`, and `batches` has BATCH_SCHEMA.
     `transactional` has the numbers of the members whose clients recorded transactions.
     """
     parts = [_polls(history.polls), _final(log), _fates(values)]

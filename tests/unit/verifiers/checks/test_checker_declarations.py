@@ -21,9 +21,9 @@ def own_registry(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(CHECKERS, "_entries", dict(CHECKERS._entries))
 
 
-def find_nothing(values: DataFrame) -> DataFrame:
+def find_nothing(suspect_records: DataFrame) -> DataFrame:
     """Return the records that are odd."""
-    return values
+    return suspect_records
 
 
 @pytest.mark.parametrize("anomaly", CHECKERS)

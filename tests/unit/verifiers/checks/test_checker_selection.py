@@ -27,7 +27,7 @@ def _select(given, empty=None, **options):
 
 
 def test_a_checker_without_a_condition_is_executed_on_empty_frames(given):
-    checker("custom")(lambda values, answers, txns, processing, shortages: None)
+    checker("custom")(lambda suspect_records, error_responses, txns, small_isr_windows: None)
 
     decisions = _select(given)
 
@@ -50,7 +50,7 @@ def test_a_checker_without_a_condition_is_executed_on_empty_frames(given):
     ],
 )
 def test_a_checker_is_skipped_only_if_its_condition_holds(given, condition, empty, state):
-    checker("custom", **{condition: ("turns", "fatal_errors")})(lambda sends: None)
+    checker("custom", **{condition: ("poll_jumps", "fatal_errors")})(lambda sends: None)
 
     decision = _select(given, empty)["custom"]
 

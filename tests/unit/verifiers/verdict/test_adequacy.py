@@ -245,7 +245,7 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
         ),
         (
             "no ceilings",
-            lambda g: g.frames.update(ceilings=[]),
+            lambda g: g.frames.update(read_limits=[]),
             "read-beyond-hw could not run: no high watermark sample could be matched",
         ),
         (
@@ -255,7 +255,7 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
         ),
         (
             "nobody saw how processes ended",
-            lambda g: g.frames.update(processes=[]),
+            lambda g: g.frames.update(node_exits=[]),
             "broker-ended could not run: the state of the broker processes was not recorded",
         ),
         (
