@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.pods.replacement import LABELS, OLD_PODS, current_pods, ended, evict, pods_of, replaced
-from harness.core.cluster import Broker, Nodes
+from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import ALSO_AFFECTED, Evidence, FaultTraits, fault
@@ -48,7 +48,7 @@ class NodeDrain:
         drained = {hosts[victim] for victim in victims} - {None}
         return [node for node in cluster.nodes if hosts[node] in drained and node not in victims]
 
-    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+    def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         pods = current_pods(cluster, [*victims, *self.also_hits(cluster, victims)])
         hosts = cluster.fault_state[_HOSTS] = sorted({p.host for p in pods.values() if p.host})
         try:

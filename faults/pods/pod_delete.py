@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.pods.replacement import LABELS, OLD_PODS, current_pods, ended, evict, pods_of, replaced
-from harness.core.cluster import Broker, Nodes
+from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.errors import NotInjected
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, fault
@@ -35,7 +35,7 @@ class PodDelete:
     replaces_pods: ClassVar[bool] = True
     own_hold_s: ClassVar[float] = 1.0
 
-    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+    def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         # An operation passes the pods that the operator is deleting.
         if OLD_PODS not in cluster.fault_state:
             cluster.fault_state[OLD_PODS] = pods = current_pods(cluster, victims)
@@ -58,7 +58,7 @@ class PodEvict(PodDelete):
     Drain Cleaner takes the eviction over, the operator's restart of the pod is the fault.
     """
 
-    def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+    def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         refusal = evict(cluster, current_pods(cluster, victims))
         if not cluster.fault_state[OLD_PODS]:
             raise NotInjected(refusal)

@@ -1,12 +1,12 @@
 """Steps and checks that the faults share which make Kubernetes replace a pod."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, cast
+from typing import Protocol, runtime_checkable
 
 from faults.support.checks import answers
 from harness.core.cluster import Answer, Broker, Cluster, Nodes
 from harness.core.deployment.pods import CAME_BACK_EMPTY, KILLED_AFTER_GRACE, Pod, Pods
-from harness.core.errors import NotInjected
+from harness.core.errors import ClusterBroken, NotInjected
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
 from harness.core.wait import occurs
@@ -30,8 +30,16 @@ _EVICTION_S = 60.0
 _KILLED = 137
 
 
+@runtime_checkable
+class _HasPods(Protocol):
+    @property
+    def pods(self) -> Pods: ...
+
+
 def pods_of(cluster: Nodes) -> Pods:
-    return cast("Pods", cast("Any", cluster).pods)
+    if not isinstance(cluster, _HasPods):
+        raise ClusterBroken("The brokers do not run on Kubernetes, so they have no pods.")
+    return cluster.pods
 
 
 def current_pods(cluster: Nodes, nodes: Sequence[Broker]) -> dict[Broker, Pod]:
@@ -61,7 +69,7 @@ def evict(cluster: Nodes, pods: Mapping[Broker, Pod]) -> str:
     return ""
 
 
-def ended(cluster: Nodes, more: Mapping[str, object] | None = None) -> Evidence:
+def ended(cluster: Cluster, more: Mapping[str, object] | None = None) -> Evidence:
     """Wait until the old pods are deleted and their containers have exited."""
     pods, old = pods_of(cluster), cluster.fault_state[OLD_PODS]
 
@@ -71,7 +79,7 @@ def ended(cluster: Nodes, more: Mapping[str, object] | None = None) -> Evidence:
             for node, pod in old.items()
         }
 
-    extra_s = _OPERATOR_S * cast("Cluster", cluster).spec.backend.has_operator
+    extra_s = _OPERATOR_S * cluster.spec.backend.has_operator
     have_ended = occurs(
         lambda: None not in statuses().values(),
         timeout_s=max(pod.grace_s for pod in old.values()) + _MARGIN_S + extra_s,

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn, Self, cast
+from typing import Any, Self
 
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
@@ -18,7 +18,16 @@ from harness.cluster.protocol.broker_metadata import BrokerMetadata
 from harness.cluster.protocol.listener_probes import probe_listeners
 from harness.cluster.protocol.metadata import MetadataSource, Shortfall, Watermark
 from harness.cluster.protocol.zookeeper import ZooKeeper
-from harness.core.cluster import Address, Answer, Broker, Cluster, Lease, TopicSpec
+from harness.core.cluster import (
+    Address,
+    Answer,
+    Broker,
+    ClusterMetadata,
+    Lease,
+    Links,
+    Processes,
+    TopicSpec,
+)
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
@@ -39,12 +48,10 @@ _UNKNOWN_VERSION = (999,)
 _ABANDONED = "abandoned"
 
 
-class _OutOfReach(ClusterBroken, AttributeError):
-    """A back end lacks a method of `Cluster`."""
+class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
+    """Base class of the back ends, each of which is a `Cluster`.
 
-
-class KafkaCluster(ABC):
-    """Base class of the back ends. Each adds the parts of `Cluster` that its capabilities promise.
+    mypy rejects a back end unless it implements each method, or declares it `unavailable`.
 
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
     duration of each startup and shutdown step.
@@ -101,6 +108,15 @@ class KafkaCluster(ABC):
     def spares(self) -> tuple[Broker, ...]:
         return ()
 
+    @abstractmethod
+    def admit(self, spare: Broker) -> None: ...
+
+    @abstractmethod
+    def retire(self, broker: Broker) -> None: ...
+
+    @abstractmethod
+    def record_address(self, broker: Broker, address: str) -> None: ...
+
     def running(self) -> tuple[Broker, ...]:
         answers = self.probe_from_outside(self.brokers, timeout_s=_PROBE_TIMEOUT_S)
         return tuple(b for b in self.brokers if answers[b.node_id] is Answer.ANSWERED)
@@ -123,16 +139,6 @@ class KafkaCluster(ABC):
 
     def require_routes(self) -> None:
         """Raise ClusterBroken if the harness's own path from the clients to the brokers failed."""
-
-    if not TYPE_CHECKING:
-
-        def __getattr__(self, name: str) -> NoReturn:
-            """A custom fault may use more than it has declared."""
-            if name.startswith("_") or not hasattr(Cluster, name):
-                raise AttributeError(f"{type(self).__name__} has no attribute {name!r}")
-            raise _OutOfReach(
-                f"The brokers run {self.spec.backend.place}, so {name} cannot be used."
-            )
 
     def _broker(self, node_id: int) -> Broker:
         for node in self.nodes:
@@ -423,11 +429,6 @@ class KafkaCluster(ABC):
         self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES
     ) -> None:
         """Copy the topics' replicas into the run folder. `topics` has their partition counts."""
-
-
-def for_faults(cluster: KafkaCluster) -> Cluster:
-    """Return a cluster for faults and targets, whose needs were checked against its back end."""
-    return cast("Cluster", cluster)
 
 
 def unknown_node(node_id: int) -> str:

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from harness.cluster.kafka_cluster import KafkaCluster
+from harness.cluster.agentless_cluster import AgentlessCluster, unavailable
 from harness.core.cluster import Address, Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.support.progress import Say
@@ -14,12 +14,19 @@ from harness.security.access import Access
 _CONNECT_TIMEOUT_S = 30.0
 
 
-class OutsideCluster(KafkaCluster):
+class OutsideCluster(AgentlessCluster):
     """Brokers known only by their listeners.
 
     Their disks, processes, logs, metrics and active controller cannot be inspected, so a run has
     less evidence than one in containers.
     """
+
+    probe = unavailable("probe")
+    process_of = unavailable("process_of")
+    signal = unavailable("signal")
+    start = unavailable("start")
+    hold_down = unavailable("hold_down")
+    exit_statuses = unavailable("exit_statuses")
 
     def __init__(self, spec: ClusterSpec, folder: Path) -> None:
         access = Access(str(spec.bootstrap), spec.client_config)

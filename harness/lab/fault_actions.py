@@ -9,7 +9,6 @@ from faults.broker_pause import BrokerPause
 from faults.broker_stop import BrokerStop
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from harness.cluster.kafka_cluster import for_faults
 from harness.core.cluster import Broker, Listener
 from harness.core.errors import PreconditionUnmet
 from harness.core.fault import Evidence, Fault, describe, fault_traits
@@ -37,7 +36,7 @@ class FaultActions(ClusterQueries):
         self._before = before
         self._faults = FaultJournal(context.run_dir.path)
         self._injector = Injector(
-            cluster=for_faults(context.cluster), journal=self._faults, report=context.progress.say
+            cluster=context.cluster, journal=self._faults, report=context.progress.say
         )
         self._injector.stop = context.stop
         self._injector.host_of = OperationHosting(

@@ -1,6 +1,5 @@
 """Let the faults of a plan prepare the cluster before the clients start."""
 
-from harness.cluster.kafka_cluster import for_faults
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken
 from harness.core.fault import FAULTS, brief
@@ -30,7 +29,7 @@ def prepare_faults(scenario: Scenario, context: RunContext) -> None:
         if prepare is not None and fault not in prepared:
             prepared.append(fault)
             try:
-                prepare(for_faults(context.cluster).leased(lease))
+                prepare(context.cluster.leased(lease))
             except ClusterBroken as error:
                 if not FAULTS.is_built_in(fault):
                     raise

@@ -12,7 +12,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.kafka_cluster import for_faults
 from harness.core.app.model import Application
 from harness.core.clients.library import ClientLibrary, known_defaults
 from harness.core.clients.producer_settings import require_settings
@@ -226,7 +225,7 @@ class ScenarioRun:
         if self.contract.acks == "0":
             context.after_load.append(partial(await_appended, context))
         if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
-            context.restart_broker = Restarter(for_faults(context.cluster), context.progress.say)
+            context.restart_broker = Restarter(context.cluster, context.progress.say)
         if not context.cluster.spec.backend.owns_cluster:
             context.progress.say(_planned_faults(self._possible_steps(context.seed)))
         use_up_epochs(self.scenario.workload, context)
@@ -297,7 +296,7 @@ class ScenarioRun:
         journal = FaultJournal(context.run_dir.path)
         ending = threading.Event() if app is None else app.stop
         injector = Injector(
-            cluster=for_faults(context.cluster),
+            cluster=context.cluster,
             journal=journal,
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from confluent_kafka import KafkaError
 
+from harness.cluster.agentless_cluster import AgentlessCluster
 from harness.cluster.broker_properties import listeners, security_protocol
-from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.kubernetes.client_access import ClientAccess
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.cluster.kubernetes.evidence import PodEvidence
@@ -88,7 +88,7 @@ class _RecordingAdmin(Admin):
             self._ledger.save()
 
 
-class KubernetesCluster(KafkaCluster):
+class KubernetesCluster(AgentlessCluster):
     """Signals and probes come from a shell in each node's container.
 
     Attributes:

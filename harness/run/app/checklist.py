@@ -9,7 +9,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import product
 
-from harness.cluster.kafka_cluster import for_faults
 from harness.core.app.needs import ALL_REQUESTS, why_no_interval
 from harness.core.app.traffic import AppProfile
 from harness.core.scenario import Scenario, Step
@@ -51,7 +50,7 @@ class ChecklistRun:
         self.first = next((each for each in self._cases if each.case.is_first), None)
         self.shortcut = ""
         self.attempts = Attempts(
-            app=app, cluster=for_faults(context.cluster), seed=context.seed, now_ns=now_ns,
+            app=app, cluster=context.cluster, seed=context.seed, now_ns=now_ns,
             last_id=len(steps), announce=self._announcement, await_cluster=self._await_cluster,
         )  # fmt: skip
         self._now_ns, self._pending = now_ns, list(self._cases)

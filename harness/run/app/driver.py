@@ -6,7 +6,6 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from typing import TypeVar
 
-from harness.cluster.kafka_cluster import for_faults
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.wait import occurs
@@ -36,7 +35,7 @@ def run_checklist(
     app, context = startup.app, startup.context
     with ExitStack() as scope:
         injector = Injector(
-            cluster=for_faults(context.cluster),
+            cluster=context.cluster,
             journal=scope.enter_context(closing(FaultJournal(context.run_dir.path))),
             lease_margin_s=scenario.lease_margin_s + 2 * EFFECT_S,
             app=app,

@@ -9,7 +9,6 @@ from datetime import UTC, datetime
 
 from harness.app_records.finder import IdFinder
 from harness.app_records.render import Renderer
-from harness.cluster.kafka_cluster import for_faults
 from harness.cluster.protocol.admin import Admin
 from harness.core.app import needs
 from harness.core.app.dependencies import Dependency
@@ -106,7 +105,7 @@ class AppSession:
         formats = preparation.prepare(spec, setup.command, formats, around, context)
         # The requests of --app-setup are not the program's.
         self.watch = TrafficWatch(
-            for_faults(context.cluster), admin, runtime.addresses(),
+            context.cluster, admin, runtime.addresses(),
             _OVERRUN * duration_s + _OVERRUN_S, context.run_id,
         )  # fmt: skip
         self.routes = self.watch.routes
