@@ -66,11 +66,9 @@ def test_the_index_lists_every_page() -> None:
 
 @cache
 def _anchors(page: Path) -> set[str]:
-    """Return the anchors that GitHub gives the headings, and those kept for former headings."""
-    text = page.read_text(encoding="utf-8")
-    headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
-    kept = set(re.findall(r'<a id="([\w-]+)"></a>', text))
-    return kept | {re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in headings}
+    """Return the anchors that GitHub gives the headings."""
+    headings = re.findall(r"^#+ (.*)", page.read_text(encoding="utf-8"), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in headings}
 
 
 def _leads_somewhere(link: str, folder: Path, page: Path) -> bool:

@@ -101,22 +101,25 @@ def test_a_run_on_remote_storage_is_matched_there(tmp_path, monkeypatch):
     assert [each.id for each in with_defects(verdict, events).known_defects] == ["librdkafka-4953"]
 
 
-def test_every_documented_finding_is_in_the_catalogue():
-    text = (ROOT / "docs/results/findings.md").read_text()
-    numbers = [int(number) for number in re.findall(r"^#+ (\d+)\. ", text, re.MULTILINE)]
-
-    assert sorted(d.finding for d in DEFECTS.values() if d.finding) == sorted(numbers)
-
-
 def test_every_finding_has_a_page_with_the_title_that_the_index_gives_it():
     index = (ROOT / "docs/results/findings.md").read_text()
-    entries = re.findall(r"^## (\d+\. .*)\n\n.*\]\(findings/(.*)\)\.$", index, re.MULTILINE)
+    rows = re.findall(r"^\| (\d+) \| \[(.*)\]\(findings/(.*?)\) \|", index, re.MULTILINE)
+    rows.sort(key=lambda row: int(row[0]))
     pages = sorted(ROOT.glob("docs/results/findings/*.md"))
 
-    assert len(entries) == sum(bool(d.finding) for d in DEFECTS.values())
+    assert [int(row[0]) for row in rows] == sorted(d.finding for d in DEFECTS.values() if d.finding)
     assert [(page.read_text().splitlines()[0], page.name) for page in pages] == [
-        (f"# {title}", name) for title, name in entries
+        (f"# {number}. {title}", name) for number, title, name in rows
     ]
+
+
+def test_the_index_names_the_findings_that_never_match():
+    text = (ROOT / "docs/results/findings.md").read_text()
+    (sentences,) = re.findall(r"^Findings 12,.*?the workloads handle", text, re.MULTILINE | re.S)
+
+    assert sorted(map(int, re.findall(r"\d+", sentences))) == sorted(
+        d.finding for d in DEFECTS.values() if d.finding and not d.signs
+    )
 
 
 def test_the_evidence_of_every_defect_that_can_match_is_documented():
