@@ -1,15 +1,11 @@
 """The figures of `bench power --set clients`, for the console and for docs/results/power.md."""
 
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 
-from harness.core.errors import UsageError
-from harness.journals.run_dir import write_atomically
 from tests.bench._client_bugs import CLIENT_BUGS
 from tests.bench._goals import Goal
 from tests.bench._power_clients import ClientBench, ClientResult
 
-BEGIN, END = "<!-- Client results begin. -->", "<!-- Client results end. -->"
 _PARTS = ((False, "studied", 12), (True, "held-out", 4))
 """Whether the bugs are held out, their name, and how many should be found."""
 _MISSES = {
@@ -37,14 +33,15 @@ def client_report(bench: ClientBench, other_checkouts: Sequence[str] = ()) -> st
     for checkout in ("", *other_checkouts):
         for is_held_out, name, _ in _PARTS:
             part = [each for each in bench.results(checkout) if each.bug.is_held_out == is_held_out]
-            commits = dict.fromkeys(each.affected.commit for each in part if each.affected)
+            commits = {each.affected.commit for each in part if each.affected}
             figure = f"{sum(each.outcome == 'found' for each in part)} of {len(part)} {name} bugs"
             left = sum(each.outcome in ("not measured", "unconfirmed") for each in part)
             rest = f" This is incomplete: {left} have no result yet." * bool(left)
             if commits and checkout:
                 blocks += [f"For comparison, commit {checkout} found {figure}.{rest}", _table(part)]
             elif commits:
-                blocks += [f"**{figure} found**, at {', '.join(commits)}.{rest}", _table(part)]
+                pooled = f" The trials pool {len(commits)} commits." * (len(commits) > 1)
+                blocks += [f"**{figure} found.**{pooled}{rest}", _table(part)]
             elif not checkout:
                 blocks.append(f"**The {len(part)} {name} bugs have not been measured.**")
     return "\n\n".join(blocks)
@@ -57,12 +54,3 @@ def _table(results: Sequence[ClientResult]) -> str:
         if ids := [f"`{each.bug.id}`" for each in results if each.outcome == outcome]:
             rows.append(f"| {text} | {len(ids)} | {', '.join(ids)} |")
     return "\n".join(rows)
-
-
-def write_client_report(page: Path, report: str) -> None:
-    """Replace the text between the page's markers."""
-    head, _, rest = (page.read_text(encoding="utf-8") if page.is_file() else "").partition(BEGIN)
-    _, end, tail = rest.partition(END)
-    if not end:
-        raise UsageError(f"{page} needs the lines {BEGIN} and {END}")
-    write_atomically(page, f"{head}{BEGIN}\n\n{report}\n\n{END}{tail}")

@@ -4,7 +4,7 @@ import math
 import statistics
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -82,12 +82,6 @@ class Figures:
     budget_s: float
     affected: Sequence[Trial]
     fixed: Sequence[Trial] = ()
-    counts_unreplayed: bool = False
-
-    @property
-    def reported(self) -> "Figures":
-        """The figures that also count the detections without a conclusive replay."""
-        return replace(self, counts_unreplayed=True)
 
     @property
     def found(self) -> int:
@@ -104,7 +98,7 @@ class Figures:
         replays = self._replays(trial)
         if not self.bug.is_seeded:
             return True
-        return not any(each.found for each in replays) if replays else self.counts_unreplayed
+        return bool(replays) and not any(each.found for each in replays)
 
     def _replays(self, trial: Trial) -> list[Trial]:
         """Return the conclusive replays of a trial's run."""

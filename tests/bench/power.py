@@ -42,7 +42,7 @@ from harness.parsers.duration import parse_duration_s
 from tests.bench._bugs import BUGS, SET_NAMES, Bug, BugSet
 from tests.bench._client_bugs import CLIENT_BUGS, chosen_client_bugs
 from tests.bench._goals import Goal, exit_code
-from tests.bench._power_client_report import client_goals, client_report, write_client_report
+from tests.bench._power_client_report import client_goals, client_report
 from tests.bench._power_clients import ClientBench
 from tests.bench._power_console import describe_trial, show_results
 from tests.bench._power_figures import (
@@ -55,7 +55,7 @@ from tests.bench._power_figures import (
     goals_of,
     read_trials,
 )
-from tests.bench._power_page import write_page
+from tests.bench._power_page import known_results, real_results, seeded_results, write_block
 from tests.bench._power_real import (
     BUDGET_MIN,
     REAL_FILE,
@@ -120,7 +120,7 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
         **listed,
     )
     parser.add_argument("--resume", action="store_true", help="skip the trials already stored")
-    parser.add_argument("--page", type=Path, help="regenerate this page, keeping its notes")
+    parser.add_argument("--page", type=Path, help="rewrite this set's tables in the page")
     parser.add_argument("--json", action="store_true", help="print one JSON document on stdout")
     parser.add_argument("--store", type=Path, default=Path("runs/power"), help="folder for trials")
     parser.add_argument(
@@ -201,8 +201,10 @@ def main(arguments: list[str]) -> int:
     ]
     show_results(asked, those)
     if given.page:
-        real = results_of(read_searches(bench.store / REAL_FILE))
-        write_page(given.page, everything, contributions=contributions, real=real)
+        block, results = ("seeded", seeded_results) if is_seeded else ("known", known_results)
+        shown = [each for each in everything if each.bug.is_seeded == is_seeded]
+        omitted = [each for each in contributions if each.all_but_it.bug.is_seeded == is_seeded]
+        write_block(given.page, f"{block} bugs", results(shown, omitted))
     # Measuring a pattern's contribution has no goal.
     goals = [] if given.without else goals_of(asked)
     if given.json:
@@ -235,9 +237,7 @@ def _real(given: argparse.Namespace) -> int:
     for each in asked:
         say(f"{each.bug.id}: {each.affected.outcome if each.affected else 'not measured yet'}")
     if given.page:
-        trials = read_trials(store / _TRIALS_FILE)
-        others = [figures_of(bug, trials, budget_s=60 * GOAL_MIN) for bug in _ALL_BUGS.values()]
-        write_page(given.page, others, contributions=_contributions(trials), real=results)
+        write_block(given.page, "real bugs", real_results(results))
     goals = real_goals(asked)
     if given.json:
         _print_json({"bugs": [asdict(each) for each in asked]}, goals)
@@ -265,7 +265,7 @@ def _clients(given: argparse.Namespace) -> int:
         interrupted = stop.is_set()
     say(client_report(bench, bench.other_checkouts()))
     if given.page:
-        write_client_report(given.page, client_report(bench))
+        write_block(given.page, "client bugs", client_report(bench))
     asked = [each for each in bench.results() if each.bug in bugs]
     goals = [*client_goals(asked), Goal(name="trials without a result", measured=failed, at_most=0)]
     if given.json:

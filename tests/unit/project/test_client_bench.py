@@ -7,8 +7,9 @@ import pytest
 from harness.core.errors import UsageError
 from tests.bench import _power_clients, power
 from tests.bench._client_bugs import CLIENT_BUGS
-from tests.bench._power_client_report import BEGIN, END
+from tests.bench._power_page import markers
 
+BEGIN, END = markers("client bugs")
 BUG = "kafka-python-2628"
 HELD_OUT = next(bug.id for bug in CLIENT_BUGS.values() if bug.is_held_out)
 PRODUCT = """

@@ -1,6 +1,7 @@
 """The bench `power`: what a search's document says, what goes say together, and what is kept."""
 
 import json
+import re
 import signal
 import sys
 import threading
@@ -32,9 +33,8 @@ from tests.bench._power_figures import (
     goals_of,
     read_trials,
 )
-from tests.bench._power_page import NOTES_BEGIN, NOTES_END, notes_of, page, write_page
+from tests.bench._power_page import known_results
 from tests.bench._power_trial import Wanted, mix, read_document, trial_of
-from tests.bench._seeded_bugs import SEEDED
 from tests.documented import ROOT
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle.table import rules_for
@@ -629,7 +629,7 @@ def every(*measured: Figures) -> list[Figures]:
 
 
 def test_the_page_has_a_row_for_every_bug_and_says_what_was_not_measured() -> None:
-    text = page(every(), contributions=[], notes="")
+    text = known_results(every(), [])
 
     rows = [line for line in text.splitlines() if "not measured yet" in line]
     assert all(any(row.startswith(f"| `{name}` |") for row in rows) for name in BUGS)
@@ -642,10 +642,10 @@ def test_the_page_shows_figures_alarms_and_contributions() -> None:
         pattern="returned", all_patterns=measured, all_but_it=figures(None, None)
     )
 
-    text = page(every(measured), contributions=[contribution], notes="")
+    text = known_results(every(measured), [contribution])
 
-    assert "| `kip101-loss` | 0.10.2.2 | 2 of 3 | 5.0 | 5 | 0.11.0.3 |" in text
-    assert "| 0.11.0.3 | 1 of 2 (23 min; 2 runs, 0 UNKNOWN, 0 with other violations) |" in text
+    assert "high watermark | 0.10.2.2 | 2 of 3 | 5.0 |" in text
+    assert "| 0.11.0.3: 1 of 2 (23 min; 2 runs, 0 UNKNOWN, 0 with other violations) |" in text
     assert "| `kip101-loss` | `returned` | 20 | 0 of 2, > 20 | 2 of 3, 5.0 |" in text
 
 
@@ -654,48 +654,34 @@ def test_the_page_counts_the_runs_of_a_fixed_version_with_other_violations() -> 
     second = {"run": "go/b", "anomalies": {"client-gave-up": 3}}
     fixed = [go(side="fixed", others=(first,)), go(side="fixed", others=(second,)), *SILENT]
 
-    text = page(every(figures(60.0, fixed=fixed)), contributions=[], notes="")
+    text = known_results(every(figures(60.0, fixed=fixed)), [])
 
-    assert "| 0 of 3 (35 min; 3 runs, 0 UNKNOWN, 2 with other violations) |" in text
-
-
-def test_notes_are_kept_when_the_page_is_written_again(tmp_path: Path) -> None:
-    path = tmp_path / "docs" / "power.md"
-    write_page(path, every(), contributions=[])
-    path.write_text(
-        path.read_text().replace(
-            f"{NOTES_BEGIN}\n", f"{NOTES_BEGIN}\nLonger holds did not help.\n\nNor did | bars |.\n"
-        )
-    )
-
-    write_page(path, every(figures(60.0)), contributions=[])
-
-    text = path.read_text()
-    assert "Longer holds did not help.\n\nNor did | bars |." in notes_of(text)
-    assert "1 of 1" in text
-    assert (text.count(NOTES_BEGIN), text.count(NOTES_END)) == (1, 1)
+    assert ": 0 of 3 (35 min; 3 runs, 0 UNKNOWN, 2 with other violations) |" in text
 
 
-def test_notes_between_the_markers_of_an_older_page_are_kept():
-    old = (
-        "<!-- The notes begin: what stands from here to their end is kept by hand. -->\n"
-        "Two cores.\n<!-- The notes end. -->\n"
-    )
+def test_a_page_without_the_markers_is_rejected_and_kept(tmp_path):
+    path = tmp_path / "power.md"
+    path.write_text("Mine.")
 
-    assert notes_of(old) == "Two cores."
+    with pytest.raises(UsageError, match="needs the lines <!-- Generated: known bugs"):
+        power.main(["--trials", "0", "--store", str(tmp_path), "--page", str(path)])
+
+    assert path.read_text() == "Mine."
 
 
 DOCS = ROOT / "docs/results"
 
 
-def test_the_published_page_is_generated_from_the_published_trials(tmp_path):
+def test_the_published_tables_are_generated_from_the_published_trials(tmp_path):
     published = (DOCS / "power.md").read_text(encoding="utf-8")
     path = tmp_path / "power.md"
-    path.write_text(published, encoding="utf-8")
+    emptied, blocks = re.subn(r"(?s)(<!-- Generated.*?-->).*?(<!-- End)", r"\1\2", published)
+    path.write_text(emptied, encoding="utf-8")
 
-    power.main(["--trials", "0", "--store", str(DOCS), "--page", str(path)])
+    for bug_set in ("real", "clients", "known", "second"):
+        power.main(["--set", bug_set, "--trials", "0", "--store", str(DOCS), "--page", str(path)])
 
-    assert path.read_text(encoding="utf-8") == published
+    assert (blocks, path.read_text(encoding="utf-8")) == (4, published)
 
 
 @pytest.mark.parametrize("bug", BUGS)
@@ -708,11 +694,3 @@ def test_the_published_trials_of_a_bug_are_one_series(bug):
 
     assert len({(trial.side, trial.seed) for trial in trials}) == len(trials)
     assert {trial.commit for trial in trials} <= {read_trials(DOCS / "power.jsonl")[0].commit}
-
-
-def test_each_held_out_bug_has_one_published_trial_of_the_same_commit():
-    held_out = sorted(bug.id for bug in SEEDED.values() if bug.bug_set == "held-out")
-    trials = [trial for trial in read_trials(DOCS / "power.jsonl") if trial.bug in held_out]
-
-    assert sorted(trial.bug for trial in trials if trial.side == "affected") == held_out
-    assert len({trial.commit for trial in trials}) == 1

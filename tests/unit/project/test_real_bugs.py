@@ -10,7 +10,7 @@ from harness.core.version import numbers
 from harness.core.workload import WORKLOADS
 from harness.provision.jacoco import Method
 from tests.bench import power
-from tests.bench._power_page import page
+from tests.bench._power_page import real_results
 from tests.bench._power_real import RealResult, RealSearch, Sighting, results_of, sighting
 from tests.bench._real_bugs import REAL_BUGS, RealBug
 from verifiers.checks.checker import CHECKERS
@@ -91,12 +91,10 @@ def test_the_page_has_the_budget_and_the_leader_changes_of_the_latest_search():
     )  # fmt: skip
     new = replace(old, budget_s=900, commit="new", leader_changes_an_hour=1234.4)
 
-    before, after = (
-        page([], contributions=(), notes="", real=results_of(each)) for each in ([old], [old, new])
-    )
+    before, after = (real_results(results_of(each)) for each in ([old], [old, new]))
 
-    assert "| 20 | not recorded | old |" in before
-    assert "| 15 | 1,234 | new |" in after
+    assert "| 20 | not recorded |" in before
+    assert "| 15 | 1,234 |" in after
 
 
 def test_an_unknown_real_bug_is_rejected(tmp_path):

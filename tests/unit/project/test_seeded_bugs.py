@@ -1,6 +1,7 @@
 """The seeded bugs of `bench power`: their files, their two sets, and when a trial counts."""
 
 import json
+import shutil
 import threading
 from collections import Counter
 from dataclasses import replace
@@ -23,6 +24,7 @@ from tests.bench import _power_trial, power
 from tests.bench._power_replay import new_anomalies
 from tests.bench._power_trial import Wanted, trial_of
 from tests.bench._seeded_bugs import SEEDED, SPLIT, draw_split
+from tests.documented import ROOT
 from tests.patches import build
 from tests.patches.edits import read_edits
 from tests.unit.harness.core.test_kafka_patch import write_jar
@@ -239,31 +241,31 @@ def test_resuming_repeats_only_the_replay(bench, first):
     assert (len(bench.searched), len(bench.replayed)) == (1, 2)
 
 
-def test_the_page_calls_a_detection_unconfirmed_until_its_replay_decides(bench, tmp_path):
-    page = tmp_path / "power.md"
+@pytest.fixture
+def page(tmp_path):
+    return Path(shutil.copy(ROOT / "docs/results/power.md", tmp_path))
 
+
+def test_the_page_has_no_result_until_the_replays_decide(bench, page):
     _, (figures,) = bench("--bug", BUG.id, "--fixed-trials", "0", "--page", str(page))
 
     assert (figures["found"], bench.replayed) == (0, [])
-    assert "reported 1 of 1 seeded bugs" in page.read_text()
-    assert "1 of those reports are not confirmed" in page.read_text()
+    assert "The tuning set has no confirmed result." in page.read_text()
 
     bench.verdicts = [verdict_of("INVALID", "duplicate")]
     bench("--bug", BUG.id, "--resume", "--page", str(page))
 
-    assert "found 0 of 1 seeded bugs" in page.read_text()
+    assert "found 0 of 1 bugs of the tuning set" in page.read_text()
 
 
-def test_the_bugs_of_the_second_set_get_one_trial(bench, tmp_path):
+def test_the_bugs_of_the_second_set_get_one_trial(bench, page):
     bench.verdicts = [verdict_of("VALID")] * 12
     bench("--set", "held-out", "--bug", HELD_OUT)
 
-    code, _ = bench("--set", "second", "--seed", "2", "--page", str(tmp_path / "power.md"))
+    code, _ = bench("--set", "second", "--seed", "2", "--page", str(page))
 
     assert (code, bench.searched) == (0, SPLIT["held-out"])
-    real, second, *_ = (tmp_path / "power.md").read_text().split("\n## ")[1:]
-    assert real.startswith("Results on the real bugs")
-    assert "found 12 of 12 seeded bugs within 10 minutes" in second
+    assert "found 12 of 12 bugs of the second set within 10 minutes" in page.read_text()
 
 
 @pytest.mark.parametrize(
