@@ -17,7 +17,8 @@ myst_heading_anchors = 4
 smartquotes = False
 highlight_language = "none"
 default_role = "literal"
-autodoc_member_order = "bysource"
+# docs/reference/python.md names each member. This shows one that has no docstring too.
+autodoc_default_options = {"undoc-members": True}
 autodoc_preserve_defaults = True
 add_module_names = False
 python_use_unqualified_type_names = True

@@ -1,5 +1,7 @@
 """The public package: which names it has, and what importing one of them costs."""
 
+import pkgutil
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -9,45 +11,10 @@ import pytest
 
 import kafka_chaos
 from harness.core.support.registry import Registry
+from kafka_chaos import expectations
 from kafka_chaos.__main__ import main
+from tests.documented import ROOT
 
-NAMES = """
-    ACKS_0 ACKS_1 ALWAYS AddPartitions AddressChange Advice After AgeCoordinators AllBrokers Alone
-    Alternation AnomalyResult Answer App AppBadInput AppCut AppInputExpiry
-    AppInputIdle AppInputTransactions AppKill AppPause AppReset AppScale AppStop AppWipe
-    AppWriteError Bandwidth Blackout BriefLeader Broker BrokerAnswers BrokerKill BrokerOfId
-    BrokerPause BrokerReplace BrokerStop Burst COPIES_DESTROYED
-    CaughtUp Cause Change Chaos Circumstances
-    Claim ClientLink ClientSpec ClockJump Cluster ClusterBroken ClusterMetadata ClusterSpec
-    CommitsRest CommitsResume Compacted Condition ConfigChange ConnectionReset ConsumerGroup
-    Contract ContractRule Controller ControllerElected CoordinatorElected CoordinatorOf CorruptBatch
-    CpuLimit CrashAt Deck DiskError DiskFull DiskSlow DiskStall DiskWipe Divided EachRole
-    EndpointError EnvironmentBroken ErrorSweep Event Evidence EvidenceLabel Expectation Fault
-    FaultHit
-    FaultTraits FetchStall FollowerOf GcPause GroupRebalances HandshakeFailure
-    HealFailed Healed
-    HistoryUnreadable HistoryVerdict Hit
-    HostVanish InterruptedRestart IoErrorAt IsrButOneFollower
-    IsrDownTo IsrGrew IsrShrank KafkaChaosError LATE_PRODUCE LATE_REQUEST Lab LastHit LastInSync
-    LastRestarted Late Latency LeaderAndFollower LeaderElected LeaderElection LeaderOf Link Links
-    LogDirMove MAY_LOSE MAY_REORDER MAY_REPEAT Majority Minority Mix NodeDrain NodeLayout Nodes
-    NotInjected
-    OnRequest Operation OperationRun OutOfSync OwnCommand PacketLoss Partition Pattern PauseAt
-    PodDelete PodEvict
-    PowerLoss PreconditionUnmet Processes Rack RandomBroker Read Reason Reassign Receivers Recorder
-    Recovering Relapse Report RequestHold ResponseDelay ResponseDrop Retention Returned
-    RollingRestart RuleSet RunResult SERVES_BELOW_MIN_ISR SHARES_TXN_EPOCHS Scenario Script SendPoll
-    Sent ServiceCut ServiceKill ServicePause Severity ShareCoordinatorElected ShareCoordinatorOf
-    ShareGroup StaleLeader StaleReplica StandbyController Step StrimziCaRenewal StrimziRoll
-    StrimziUpgrade Successor Target TargetTraits TheApp
-    ThreadDelay TopicRecreate TopicSpec TransactionCoordinatorElected TransactionCoordinatorOf
-    TransactionPrepared Transactional Tripwire TwoFollowers UNCLEAN UNCOUNTED_RETRY_REORDERS
-    UNCOUNTED_RETRY_REPEATS Upgrade UsageError Verdict Versions View VolumeLoss VoterChange
-    WaitTimeout
-    WholeIsr Workload answers await_answers checker claim event fault forbidden hit_details launch
-    offences pattern permitted read_failpoints register_case rule_set run scenario seen shared_frame
-    target undecided verify wait_until workload written
-"""
 HEAVY = "pyspark docker confluent_kafka pyarrow numpy typer rich jinja2 yaml"
 
 
@@ -59,13 +26,43 @@ def _loaded_by(statement: str) -> set[str]:
     return {module.partition(".")[0] for module in done.stdout.split()}
 
 
-def test_the_public_names_are_these() -> None:
-    assert dir(kafka_chaos) == kafka_chaos.__all__ == NAMES.split()
+def _listed_names(page):
+    """Yield the full names in the directives of the Python reference."""
+    pattern = r"^\.\. (\w+):: ([\w.]+).*(?:\n +:members:(.*(?:\n +.*)*))?"
+    for directive, name, members in re.findall(pattern, page, re.MULTILINE):
+        if directive == "currentmodule":
+            module = name
+        else:
+            owner = name if "." in name else f"{module}.{name}"
+            yield owner
+            yield from (f"{owner}.{member}" for member in re.findall(r"\w+", members))
 
 
-@pytest.mark.parametrize("name", NAMES.split())
-def test_every_public_name_exists_and_is_documented(name: str) -> None:
-    assert getattr(kafka_chaos, name).__doc__
+def test_the_reference_lists_every_export_and_only_names_that_exist():
+    page = (ROOT / "docs/reference/python.md").read_text(encoding="utf-8")
+    listed = set(_listed_names(page))
+    exports = {f"kafka_chaos.{name}" for name in kafka_chaos.__all__}
+    exports |= {f"{expectations.__name__}.{n}" for n in vars(expectations) if n[0] != "_"}
+
+    assert not re.search(r"automodule|:members: *$|inherited-members", page, re.MULTILINE)
+    assert exports - listed == set()
+    for name in listed:
+        path, _, member = name.rpartition(".")
+        owner = pkgutil.resolve_name(path)
+        assert hasattr(owner, member) or member in owner.__annotations__, name
+
+
+def test_every_export_has_a_docstring():
+    assert [name for name in dir(kafka_chaos) if not getattr(kafka_chaos, name).__doc__] == []
+
+
+def test_threads_can_import_a_name_at_the_same_time():
+    loaded = _loaded_by(
+        "import kafka_chaos; from concurrent.futures import ThreadPoolExecutor; "
+        "list(ThreadPoolExecutor(4).map(lambda _: kafka_chaos.BrokerKill, range(4)))"
+    )
+
+    assert "faults" in loaded
 
 
 def test_every_registered_plan_element_is_public() -> None:
@@ -110,8 +107,6 @@ def foreign_harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     (package / "__init__.py").write_text("")
     for module in [name for name in sys.modules if name.partition(".")[0] == "harness"]:
         monkeypatch.delitem(sys.modules, module)
-    for name in NAMES.split():
-        monkeypatch.delitem(vars(kafka_chaos), name, raising=False)
     monkeypatch.syspath_prepend(tmp_path)
     kafka_chaos.check_packages.cache_clear()
     return package
