@@ -137,8 +137,7 @@ class Chaos:
         self._confirm(healed)
 
     def _require_possible(self, fault: Fault, victims: tuple[Broker, ...]) -> None:
-        spec = getattr(self._cluster, "spec", None)
-        if spec and (reason := lacking_capability(fault, spec)):
+        if reason := lacking_capability(fault, self._cluster.spec):
             raise UsageError(reason)
         down = {node.node_id for nodes in self._down for node in nodes}
         if reason := why_unsafe(self._cluster, fault, victims, down):

@@ -9,7 +9,8 @@ processed, or processed but not committed, when it was killed. `note_hand` recor
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
-from harness.lab.finding import Finding, Outcome, Test, confirmed, expectation, refuted, unknown
+from harness.journals.claim import Outcome
+from harness.lab.finding import Finding, Test, confirmed, expectation, refuted, unknown
 from harness.lab.lab import Lab
 from harness.lab.recorded import RecordedRun, Row
 

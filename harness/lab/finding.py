@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import wraps
 from typing import Concatenate, ParamSpec
 
-from harness.journals.claim import Outcome as Outcome
+from harness.journals.claim import Outcome
 from harness.lab.recorded import RecordedRun
 
 P = ParamSpec("P")

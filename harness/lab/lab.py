@@ -22,7 +22,6 @@ from harness.lab.clients import (
 from harness.lab.fault_actions import FaultActions
 from harness.lab.groups import LabGroup
 from harness.lab.probes import Probe
-from harness.lab.script_context import letter
 from harness.lab.transactions import TIMEOUT_S, LabTransactor, last_stable_offsets
 from harness.provision.client_packages import ensure_client
 from harness.run.context import RunContext
@@ -30,8 +29,6 @@ from workloads.clients.client_config import Isolation, consumer_config, producer
 from workloads.clients.outcome import single_attempt
 from workloads.clients.record import HEADER_BYTES
 from workloads.send_poll import FIRST_CONSUMER, FIRST_PRODUCER
-
-__all__ = ["Lab", "letter"]
 
 
 class Lab(FaultActions):

@@ -1,6 +1,5 @@
 """Inject and heal single faults, journalling each before it starts."""
 
-import logging
 import math
 import sys
 import threading
@@ -37,8 +36,6 @@ from harness.core.wait import wait_until
 from harness.journals.faults import FaultEvent
 from harness.journals.run_dir import Journal
 from harness.operations.operation import HOST, RUN, OperationHost
-
-log = logging.getLogger(__name__)
 
 _NOT_YET_NS = sys.maxsize
 """The due time of a fault that is still being injected."""

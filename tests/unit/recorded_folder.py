@@ -7,8 +7,9 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from harness.journals.claim import Outcome
 from harness.lab.claim import find_claim
-from harness.lab.finding import Finding, Outcome
+from harness.lab.finding import Finding
 from tests.unit import lab_fixture
 
 _CHECKERS = (

@@ -111,7 +111,7 @@ class Frame:
 FRAMES: Registry[Frame] = Registry("frame", "verifiers.checks.frames")
 
 
-def declare(name: str, meaning: str, columns: StructType | None, **fields: Any) -> None:  # noqa: ANN401 (the fields of Frame)
+def declare(name: str, meaning: str, columns: StructType, **fields: Any) -> None:  # noqa: ANN401 (the fields of Frame)
     """Register a built-in frame."""
     FRAMES.register(name)(Frame(name=name, meaning=meaning, columns=columns, **fields))
 
@@ -144,10 +144,6 @@ def frame_named(name: str, requester: FrameMaker | None = None) -> Frame:
         custom = FRAMES[_CUSTOM + name]
         if custom.derive is not requester:
             return custom
-    if name not in FRAMES:
-        for feature, each in FEATURES.items():
-            if name in each.frames:
-                declare(name, first_sentence(each.build), None, feature=feature)
     return FRAMES[name]
 
 

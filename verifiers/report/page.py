@@ -11,6 +11,7 @@ from harness.core.app.model import is_app_anomaly
 from harness.core.app.queries import RESULT
 from harness.core.op import producer_of, sequence_of
 from harness.core.support.registry import first_sentence
+from harness.core.support.text import LONGEST_TEXT
 from harness.journals.verdict import RULINGS, AnomalyFinding
 from harness.journals.verdict_sections import SituationEntry
 from verifiers.facts.situations.situation import SITUATIONS
@@ -33,7 +34,7 @@ from verifiers.report.invariants import invariants_line
 from verifiers.report.model import Partition, RunRecord
 from verifiers.report.record_history import MAX_ROWS, input_history, record_history
 from verifiers.report.svg import LEFT, RIGHT, TimeAxis
-from verifiers.report.templates import LONGEST_TEXT, page_template
+from verifiers.report.templates import page_template
 from verifiers.verdict.adequacy.rule import RULES
 
 _HERE = Path(__file__).parent

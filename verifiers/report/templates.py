@@ -8,8 +8,7 @@ import jinja2
 from markupsafe import Markup
 
 from harness import markdown
-from harness.core.support.text import LONGEST_TEXT as LONGEST_TEXT
-from harness.core.support.text import visible_lines
+from harness.core.support.text import LONGEST_TEXT, visible_lines
 from verifiers.report import units
 
 

@@ -14,11 +14,10 @@ from harness.campaigns.shared.claim_result import claim_result, without_run
 from harness.campaigns.shared.pages import render, tally
 from harness.core.errors import UsageError
 from harness.core.version import numbers
-from harness.journals.claim import ClaimResult
+from harness.journals.claim import ClaimResult, Outcome
 from harness.journals.run_dir import SCHEMA, write_atomically
 from harness.lab.claim import CLAIMS, Claim, Subject, claims_by_subject
 from harness.lab.claim_run import ClaimRun
-from harness.lab.finding import Outcome
 from harness.lab.lab import Lab
 
 _ELSE: Subject = "something else"

@@ -1,6 +1,5 @@
 """A running cluster on Kubernetes, as far as a user without privileges can reach it."""
 
-import logging
 import math
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -36,8 +35,6 @@ from harness.journals.replicas import REPLICA_LIMIT_BYTES
 from harness.journals.samples import ClockSample
 from harness.provision.programs import in_parallel
 from harness.security.access import Access
-
-log = logging.getLogger(__name__)
 
 INTERNAL_TOPICS = frozenset({OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_TOPIC})
 _REPLICA = re.compile(r"^(?!__cluster_metadata-)(.+)-\d+/$", re.MULTILINE)

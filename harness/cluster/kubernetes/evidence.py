@@ -1,6 +1,5 @@
 """Collects the clocks, exits, logs and segments of the pods, without anything of other topics."""
 
-import logging
 import tempfile
 import time
 from collections.abc import Collection, Mapping
@@ -40,8 +39,6 @@ from harness.journals.run_dir import RunDir
 from harness.journals.run_info import read_info
 from harness.journals.samples import ClockSample
 from harness.provision.programs import in_parallel
-
-log = logging.getLogger(__name__)
 
 
 class PodEvidence:

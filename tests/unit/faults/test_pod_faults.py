@@ -11,6 +11,7 @@ from faults.pods.volume_loss import VolumeLoss
 from harness.core.deployment.pods import KILLED_AFTER_GRACE
 from harness.core.errors import ClusterBroken, NotInjected
 from harness.operations.operation import OperationHost, OperationRun
+from tests.unit.fake_cluster import FakeCluster
 from tests.unit.fake_pods import FakePods, cluster_of
 
 pytestmark = pytest.mark.usefixtures("instant_time")
@@ -41,6 +42,13 @@ def test_a_pod_that_never_becomes_ready_is_not_healed(fault):
     healed = tried(fault, FakePods(replaces=False))[1]
 
     assert (healed.observed, healed.details) == (False, {"new_pod": {1: "not ready"}})
+
+
+def test_a_cluster_without_pods_is_rejected():
+    cluster = FakeCluster()
+
+    with pytest.raises(ClusterBroken, match="do not run on Kubernetes"):
+        PodDelete().inject(cluster, cluster.brokers[:1])
 
 
 def test_a_shutdown_that_ends_in_a_kill_is_recorded():

@@ -1,6 +1,6 @@
 """The registry of features: groups of frames that are built only for the runs that need them."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -68,7 +68,6 @@ class Feature:
     """A registered feature. `absent` says why its checkers are skipped if it does not apply."""
 
     build: Build
-    frames: frozenset[str]
     applies: Callable[[RunInput], bool]
     absent: str
 
@@ -81,18 +80,15 @@ FEATURES: Registry[Feature] = Registry("feature", "verifiers.facts.features")
 
 
 def feature(
-    name: str, *, applies: Callable[[RunInput], bool], absent: str, frames: Iterable[str] = ()
+    name: str, *, applies: Callable[[RunInput], bool], absent: str
 ) -> Callable[[Build], Build]:
     """Return a decorator that registers the function that builds a feature's frames.
 
-    `verifiers/checks/frames/features.py` declares the built-in ones. A feature of another package
-    names its own in `frames`.
+    `verifiers/checks/frames/features.py` declares the frames.
     """
 
     def register(build: Build) -> Build:
-        FEATURES.register(name)(
-            Feature(build=build, frames=frozenset(frames), applies=applies, absent=absent)
-        )
+        FEATURES.register(name)(Feature(build=build, applies=applies, absent=absent))
         return build
 
     return register

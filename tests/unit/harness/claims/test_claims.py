@@ -15,13 +15,12 @@ from harness.campaigns.shared.single_run import RunResult
 from harness.core.contract import Contract
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.version import Versions
-from harness.journals.claim import ClaimResult
+from harness.journals.claim import ClaimResult, Outcome
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from harness.lab.claim import CLAIMS, Claim, Expectation, find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.lab.expectations import keeps_all, loses
-from harness.lab.finding import Outcome
 from harness.lab.variation import Variation
 from harness.run.runner import Runner
 from tests.documented import ROOT

@@ -4,8 +4,9 @@ from pathlib import Path
 
 import pytest
 
+from harness.journals.claim import Outcome
 from harness.lab.claim import find_claim
-from harness.lab.finding import Finding, Outcome
+from harness.lab.finding import Finding
 from harness.lab.recorded import RecordedRun
 from tests.unit.lab_fixture import batch, fact, lost, recorded_run
 

@@ -5,8 +5,9 @@ from typing import Any
 
 import pytest
 
+from harness.journals.claim import Outcome
 from harness.lab.claim import find_claim
-from harness.lab.finding import Finding, Outcome
+from harness.lab.finding import Finding
 from harness.lab.recorded import RecordedRun
 from tests.unit.lab_fixture import fact, recorded_run
 

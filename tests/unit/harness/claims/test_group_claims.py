@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from harness.journals.claim import Outcome
 from harness.lab.claim import find_claim
 from harness.lab.expectations import (
     repeats_at_most_hand,
@@ -12,7 +13,7 @@ from harness.lab.expectations import (
     repeats_nothing_committed,
     skips_hand,
 )
-from harness.lab.finding import Outcome, Test
+from harness.lab.finding import Test
 from tests.unit.lab_fixture import anomaly, fact, recorded_run
 
 SKIP, REPEAT = "consume-skip", "consume-repeat"

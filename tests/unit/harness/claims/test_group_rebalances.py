@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from harness.lab.finding import Outcome
+from harness.journals.claim import Outcome
 from tests.unit.harness.claims.test_group_claims import REPEAT, SKIP, hand, judged, rows
 from tests.unit.lab_fixture import anomaly, fact
 

@@ -5,8 +5,8 @@ import pyarrow.parquet as pq
 import pytest
 
 from harness.claims.txn_atomic_read_committed import only_the_control_reads_aborted
+from harness.journals.claim import Outcome
 from harness.lab.claim import CLAIMS
-from harness.lab.finding import Outcome
 from harness.lab.transactions import reads_committed
 from tests.unit.lab_fixture import anomaly, batch, recorded_run
 

@@ -14,10 +14,10 @@ from harness.campaigns.shared.single_run import RunResult
 from harness.cli import main as cli
 from harness.core.cluster import Broker
 from harness.core.contract import Contract
+from harness.journals.claim import Outcome
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from harness.lab.claim_run import ClaimRun
-from harness.lab.finding import Outcome
 from harness.lab.lab import Lab
 from harness.lab.variation import Variation
 from tests.unit.campaign_fixture import Machine, machine

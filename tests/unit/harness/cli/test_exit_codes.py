@@ -27,12 +27,11 @@ from harness.core.errors import (
     WaitTimeout,
 )
 from harness.core.verdict import Verdict
-from harness.journals.claim import ClaimResult
+from harness.journals.claim import ClaimResult, Outcome
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import Counts, Report
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
-from harness.lab.finding import Outcome
 from harness.lab.variation import Variation
 from harness.provision.doctor import CheckResult
 from harness.run.runner import Runner

@@ -21,8 +21,7 @@ from harness.cli import console
 from harness.cli.settings import scenario_of
 from harness.core.support.text import visible
 from harness.core.verdict import Verdict
-from harness.journals.claim import ClaimResult
-from harness.lab.finding import Outcome
+from harness.journals.claim import ClaimResult, Outcome
 from tests.unit import report_fixture
 from verifiers.report import write_report
 from verifiers.report.templates import page_template
