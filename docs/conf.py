@@ -26,11 +26,15 @@ napoleon_use_ivar = True
 toc_object_entries_show_parents = "hide"
 html_theme = "furo"
 html_search_scorer = str(Path(__file__).with_name("scorer.js"))
+html_static_path = html_css_files = ["site.css"]
 html_title = f"{project} {release}"
 html_show_copyright = html_copy_source = False
 
 _ROOT = Path(__file__).resolve().parents[1]
 _LINK = re.compile(r"\[([^]]*)\]\(([^)\s:#]+)\)")
+# These match only in the text of an HTML page, and not inside a tag.
+_FLAG = re.compile(r"(?<=[ >])--\w[\w-]*(?=[^<>]*<)")
+_LONG_NAME = re.compile(r"(?<=[ >])\w[\w.]{26,}(?=[^<>]*<)")
 
 
 def _navigation() -> str:
@@ -62,6 +66,19 @@ def _adapt(app: Sphinx, name: str, source: list[str]) -> None:
     app.env.metadata[name]["orphan"] = True
 
 
+def _mark_line_breaks(
+    _app: Sphinx, _name: str, _template: str, context: dict[str, str], _tree: object
+) -> None:
+    """Keep each flag on one line, and let a long name in a table wrap at its separators."""
+
+    def wrappable(table: re.Match[str]) -> str:
+        return _LONG_NAME.sub(lambda name: re.sub(r"[._]", r"\g<0><wbr>", name[0]), table[0])
+
+    if "body" in context:
+        body = _FLAG.sub(r'<span class="flag">\g<0></span>', context["body"])
+        context["body"] = re.sub(r"(?s)<table.*?</table>", wrappable, body)
+
+
 def _write_other_pages(app: Sphinx, _: object) -> None:
     page = f'<!doctype html><meta http-equiv="refresh" content="0; url={root_doc}.html">\n'
     Path(app.outdir, "index.html").write_text(page, encoding="utf-8")
@@ -71,4 +88,5 @@ def _write_other_pages(app: Sphinx, _: object) -> None:
 
 def setup(app: Sphinx) -> None:
     app.connect("source-read", _adapt)
+    app.connect("html-page-context", _mark_line_breaks)
     app.connect("build-finished", _write_other_pages)

@@ -1,6 +1,7 @@
 """The pages, opened in headless Chromium: wide and narrow, light and dark, by keyboard."""
 
 import shutil
+import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, sync_playwright
 from harness.campaigns.nightly.index_page import write_index
 from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.provision import apt
+from tests.documented import DOCUMENTS, ROOT
 from tests.unit import report_fixture as fixture
 from tests.unit.harness.campaigns.test_known import LOSS, OTHER, TODAY, nights_before
 from tests.unit.harness.campaigns.test_night_index import ran
@@ -157,3 +159,23 @@ def test_every_fold_opens_by_keyboard(opened: Open, tmp_path: Path) -> None:
             fold.focus()
             page.keyboard.press("Enter")
             assert fold.evaluate("e => e.parentElement.open") != before
+
+
+CUT_OFF = """() => [document.documentElement, ...document.querySelectorAll("article *")]
+    .filter(each => each.matches("html") || getComputedStyle(each).overflowX != "visible")
+    .filter(each => each.scrollWidth > each.clientWidth + 1)
+    .map(each => each.textContent.trim().slice(0, 60))"""
+
+
+def test_nothing_in_the_manual_is_cut_off_at_1280_pixels(opened):
+    subprocess.run(["make", "docs"], cwd=ROOT, check=True)
+    site = ROOT / "build/site"
+    paths = [site / each.relative_to(ROOT).with_suffix(".html") for each in DOCUMENTS]
+    page = opened(site / "CHANGELOG.html")
+    cut_off = page.evaluate(CUT_OFF)
+
+    for path in paths:
+        page.goto(path.as_uri())
+        cut_off += [f"{path.name}: {text}" for text in page.evaluate(CUT_OFF)]
+
+    assert cut_off == []
