@@ -17,6 +17,12 @@ QUERIES = "203ad7bd-queries"
 """One case of a filter that commits early, whose sum was too low."""
 OWN_CLOCK = "203ad7bd-clock"
 """Held requests on an engine whose clock is a day apart. They explain the reordered sends."""
+DUPLICATE = "304179b9-duplicate"
+"""A kill and a GC pause on an overloaded machine, under which librdkafka wrote duplicates."""
+LOST_ORDERS = "304179b9-checklist"
+"""One case of the billing example with auto-commit."""
+NIGHT, SEARCH = "304179b9-night", "304179b9-search"
+"""Stores whose campaigns have used their budgets, without the evidence of their runs."""
 FINGERPRINTS = {
     "e9631b5-valid": set(),
     "85ad0a0-valid": set(),
