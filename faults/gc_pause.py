@@ -64,7 +64,6 @@ class GcPause:
         "broker_*": EvidenceLabel("GC log", _format_pauses),
         "wanted_s": EvidenceLabel("", "{} s were required"),
     }
-    defaults_before_1_2: ClassVar[Mapping[str, object]] = {"nodes": 2_000_000}
 
     share: float = 0.8
     nodes: int = 0

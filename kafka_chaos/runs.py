@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any
 
 from harness.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
 from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
-from harness.configuration.app_settings import APP_SETTINGS
+from harness.configuration.configure import configure
 from harness.configuration.gaps import gap_lines
-from harness.configuration.overrides import Overrides, configure
+from harness.configuration.setting_fields import read_fields
 from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.core.app.queries import Queries, reject_queries
@@ -40,7 +40,7 @@ def run(
     store: Path | str = "runs",
     keep_cluster: KeepCluster = "never",
     say: Say = _LOG.info,
-    **overrides: Any,  # noqa: ANN401 (each field of Overrides has a type of its own)
+    **overrides: Any,  # noqa: ANN401 (each has the type of its field)
 ) -> RunResult:
     """Run a scenario on a new cluster, verify it, and write its report.
 
@@ -51,8 +51,7 @@ def run(
         keep_cluster: "failed" keeps the cluster running if the run could not be completed,
             "always" in any case. `kafka-chaos clean` removes it.
         say: receives progress messages.
-        overrides: changes to a registered scenario, as fields of
-            `harness.configuration.overrides.Overrides`, such as cluster, contract, workload, faults
+        overrides: changes to a registered scenario, such as cluster, contract, workload, faults
             and duration_s. docs/guides/python.md lists them all. Unless `contract` sets them,
             replication, minimum ISR and unclean election are those that the cluster's Compose file
             or `config`, or `topic_config`, state. The fields of the workload `App`, such as app,
@@ -83,9 +82,7 @@ def prepare_run(
 ) -> tuple[Scenario, Runner]:
     """Return the scenario and the runner for the arguments of `run`."""
     if isinstance(scenario, str):
-        if of_app := {name: overrides.pop(name) for name in APP_SETTINGS & overrides.keys()}:
-            overrides["workload"] = {**overrides.get("workload", {}), **of_app}
-        scenario = configure(scenario, Overrides(**overrides))
+        scenario = configure(read_fields(scenario, **overrides))
         for line in source_lines(scenario):
             say(line)
     elif overrides:

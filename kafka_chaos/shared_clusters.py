@@ -5,8 +5,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
+from harness.configuration.configure import configure
 from harness.configuration.descriptions import split_calls
-from harness.configuration.overrides import Overrides, configure
+from harness.configuration.setting_fields import read_fields
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.scenario import Scenario
@@ -108,5 +109,5 @@ def _scenario(faults: str, build: dict[str, str | None]) -> Scenario:
     cluster = {name: value for name, value in build.items() if value}
     fault_calls = split_calls(faults)
     if not fault_calls:
-        return configure("up", Overrides(cluster=cluster, steps=()))
-    return configure("up", Overrides(cluster=cluster, faults=fault_calls, targets=_TARGETS))
+        return configure(read_fields("up", cluster=cluster, steps=()))
+    return configure(read_fields("up", cluster=cluster, faults=fault_calls, targets=_TARGETS))

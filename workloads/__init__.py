@@ -9,7 +9,7 @@ WITH_FLAGS = (
     "retention",
     "app",
 )
-"""The workloads that declare flags, in the order of `--help`. Each has a module of that name.
+"""The workloads that declare settings, in the order of `--help`. Each has a module of that name.
 
 The command line imports only these modules. Scanning the package would import the client modules,
 and confluent_kafka with them, for every command.

@@ -11,8 +11,8 @@ from harness.core.contract import Contract
 from harness.core.deployment.needs import with_broker_defaults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.samples import Sample
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample, flags_of_fields
 from workloads.clients.client_config import consumer_config
 from workloads.send_poll import FIRST_PRODUCER, SendPoll
 from workloads.support.app_settings import AppSettings
@@ -34,13 +34,12 @@ class App(AppSettings):
     bytes.
     """
 
-    cli_flags: ClassVar[tuple[Flag, ...]] = flags_of_fields(AppSettings)
     search_samples: ClassVar[tuple[Sample, ...]] = (
-        Sample("rate", ("50", "200"), why="the program is idle at times, or always busy"),
+        Sample("rate_per_s", (50.0, 200.0), why="the program is idle at times, or always busy"),
         Sample("replication_factor", (3,), why="Kafka must not lose the program's records"),
         Sample("min_isr", (2,), why="Kafka must not lose the program's records"),
         Sample("unclean_election", (), why="Kafka must not lose the program's records"),
-        Sample("record_size", (), why="the template determines it"),
+        Sample("record_size_bytes", (), why="the template determines it"),
         Sample("compression", (), why="the program's library may lack a codec"),
         Sample("producers", (), why="one producer orders all inputs"),
     )

@@ -10,11 +10,12 @@ from harness.core.deployment.needs import with_broker_defaults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.keys import KeySpace
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample
 from harness.journals.topic_cleanup import Removal
 from workloads.clients.client_config import limits_s
-from workloads.send_poll import QUIET, java_sample
+from workloads.send_poll import idle_partitions, java_sample
 from workloads.support.load import Load
 from workloads.support.mixed_producers import MixedProducers, with_limit
 
@@ -32,7 +33,6 @@ class Compacted(MixedProducers):
 
     Attributes:
         hot_keys: per partition. `harness.core.keys` describes the keys.
-        rebuild_s: one more consumer reads from offset 0 this often.
         tombstones_s: `delete.retention.ms` in seconds, unless `topic_config` has it. By default it
             outlasts the plan's longest outage, so that no replica misses a tombstone or marker.
         quiet_s: the plain producers send nothing to each partition in turn for this long; 0
@@ -40,29 +40,19 @@ class Compacted(MixedProducers):
     """
 
     removal: ClassVar[Removal] = "compaction"
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag("hot_keys", "Number of keys per partition that are updated throughout the run."),
-        Flag("tombstone_percent", "Percentage of records that delete their key."),
-        Flag(
-            "rebuild_every",
-            "Time between a consumer's reads of the whole topic. Default: 3s.",
-            field="rebuild_s",
-        ),
-        QUIET,
-    )
     search_samples: ClassVar[tuple[Sample, ...]] = (
-        Sample("rate", ("60", "300", "1000"), why="segments hold a few records or many"),
+        Sample("rate_per_s", (60.0, 300.0, 1000.0), why="segments hold a few records or many"),
         Sample("transactors", (0, 1, 2), why="the cleaner handles markers, or only tombstones"),
         Sample("hot_keys", (1, 10, 1000), why="batches are emptied, or lose single records"),
-        Sample("quiet", (None, None, "10s"), why="the cleaner reaches the end of an idle log"),
+        Sample("quiet_s", (None, None, 10.0), why="the cleaner reaches the end of an idle log"),
         Sample("tombstone_percent", (5, 20, 60), why="few or most keys end deleted"),
         Sample(
             "topic_config",
             (
-                ["delete.retention.ms=500", "segment.ms=200"],
-                ["delete.retention.ms=5000", "min.compaction.lag.ms=3000"],
-                ["delete.retention.ms=600000", "segment.ms=200"],
-                ["delete.retention.ms=600000", "segment.ms=3000"],
+                (("delete.retention.ms", "500"), ("segment.ms", "200")),
+                (("delete.retention.ms", "5000"), ("min.compaction.lag.ms", "3000")),
+                (("delete.retention.ms", "600000"), ("segment.ms", "200")),
+                (("delete.retention.ms", "600000"), ("segment.ms", "3000")),
             ),
             why="faults outlast tombstones and markers, or no replica can miss one",
         ),
@@ -70,11 +60,13 @@ class Compacted(MixedProducers):
     )
 
     rate_per_s: float = 400
-    hot_keys: int = 10
-    tombstone_percent: int = 20
-    rebuild_s: float = 3.0
+    hot_keys: int = setting(10, "Number of keys per partition that are updated throughout the run.")
+    tombstone_percent: int = setting(20, "Percentage of records that delete their key.")
+    rebuild_s: float = setting(
+        3.0, "Time between a consumer's reads of the whole topic.", name="rebuild_every"
+    )
     tombstones_s: float | None = None
-    quiet_s: float = 0.0
+    quiet_s: float = idle_partitions(0.0)
 
     def __post_init__(self) -> None:
         MixedProducers.__post_init__(self)

@@ -9,9 +9,10 @@ from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.kafka.membership import Membership
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.workload import CALM_SHARE, Act, ClientSpec, Move, workload
-from harness.core.workload_settings import Flag, Sample
 from workloads.clients.client_config import Config, limits_s, overridden
 from workloads.clients.group_config import (
     FIRST_CLIENTS_WITH_CONSUMER_PROTOCOL,
@@ -26,7 +27,7 @@ from workloads.clients.group_config import (
     stuck_after_s,
 )
 from workloads.send_poll import FIRST_READER, SendPoll, java_sample
-from workloads.support.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
+from workloads.support.group_moves import MAX_MEMBERS, MoveSchedule, churn_every, member_process
 from workloads.support.load import Load
 
 _MAX_RECORDS = 10_000
@@ -60,72 +61,26 @@ class ConsumerGroup(Load):
 
     Attributes:
         subscribers: initial number of members, at least 2.
-        assignor: range, roundrobin or cooperative-sticky (run by the group leader), or consumer
-            (run by the broker; KIP-848, Kafka 4.0 or later).
-        commits: auto-delivered (librdkafka's default: auto-commit what was polled), auto-stored
-            (auto-commit what was processed), before-processing, after-processing, or auto-polled
-            (the Java consumer's own auto-commit, without a rebalance listener).
-        process_s: processing time per record.
-        poll_records: maximum records per poll.
         partition_eof: `enable.partition.eof`; librdkafka then returns EOF events among the records.
         commit_every: with after-processing, commit after this many records and after each poll.
         commit_position: commit the consumer's position once per poll instead of the last processed
             offset. Needs after-processing or before-processing.
-        churn_s: average time between joins, leaves and kills; 0 disables them.
-        static_members: each member has a `group.instance.id`, and members are also restarted.
         mixed_protocols: every third member uses the KIP-848 protocol, and the others `assignor`.
             The coordinator converts the group whenever the first one joins or the last one goes.
         group_reset: the members' `auto.offset.reset`. With latest, they skip what a partition
             receives before the group's first commit in it, as when the partition is added.
-        freeze_members: members are also suspended before a commit until the group replaces them.
     """
 
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag(
-            "assignor",
-            "Partition assignor. consumer selects the KIP-848 protocol (Kafka 4.0 or later). "
-            "librdkafka has no eager sticky assignor.",
-        ),
-        Flag(
-            "commits",
-            "Commit mode: auto-commit polled records (auto-delivered, librdkafka's default) or "
-            "processed records (auto-stored), or commit explicitly before or after processing. "
-            "auto-polled is the Java consumer's own auto-commit, without a rebalance listener.",
-        ),
-        Flag("process_time", "Processing time per record, such as 2ms.", field="process_s"),
-        Flag("poll_records", "Maximum records per poll, as in consume(n)."),
-        Flag("partition_eof", "The members' enable.partition.eof. Default: off."),
-        Flag(
-            "commit_position",
-            "Commit the consumer's position, as commit() without offsets does, instead of the "
-            "last processed offset. Default: off.",
-        ),
-        CHURN_EVERY,
-        Flag(
-            "static_members",
-            "Give each member a group.instance.id, and restart members. Default: off.",
-        ),
-        Flag(
-            "mixed_protocols",
-            "Every third member uses the KIP-848 protocol, and the others the classic one with "
-            "--assignor. Default: off.",
-        ),
-        Flag(
-            "freeze_members",
-            "Suspend members before a commit until their session has expired. Default: off.",
-        ),
-        Flag("group_reset", "The members' auto.offset.reset, for partitions without a commit."),
-    )
     calm_share: ClassVar[float] = CALM_SHARE
     search_apis: ClassVar[tuple[str, ...]] = ("OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat")
     search_samples: ClassVar[tuple[Sample, ...]] = (
-        Sample("rate", ("10", "60", "300"), why="members can catch up before the run ends"),
+        Sample("rate_per_s", (10.0, 60.0, 300.0), why="members can catch up before the run ends"),
         Sample(
-            "partition_eof", (None, "on", "on"), why="polls return EOF events among the records"
+            "partition_eof", (None, True, True), why="polls return EOF events among the records"
         ),
         Sample(
             "commit_position",
-            (None, "on", "on"),
+            (None, True, True),
             why="the client library, not the application, chooses the committed offset",
         ),
         Sample(
@@ -135,14 +90,14 @@ class ConsumerGroup(Load):
         ),
         Sample(
             "static_members",
-            (None, None, "on"),
+            (None, None, True),
             why="a coordinator replaces a member without a rebalance",
             since=_FIRST_STATIC_MEMBERS,
         ),
-        Sample("freeze_members", (None, "on"), why="a member commits after it was fenced"),
+        Sample("freeze_members", (None, True), why="a member commits after it was fenced"),
         Sample(
             "mixed_protocols",
-            (None, None, "on"),
+            (None, None, True),
             why="a coordinator converts a running group between the two protocols",
             since=FIRST_CONSUMER_PROTOCOL,
             built_in_only=True,
@@ -161,8 +116,8 @@ class ConsumerGroup(Load):
                 since=FIRST_CONSUMER_PROTOCOL,
             ),
             Sample("mixed_protocols", (None,), why="it excludes the assignor consumer"),
-            Sample("churn_every", ("8s",), why="each new member is a JVM"),
-            Sample("topic_partitions", (6,), why="a member keeps some partitions as others move"),
+            Sample("churn_s", (8.0,), why="each new member is a JVM"),
+            Sample("partitions", (6,), why="a member keeps some partitions as others move"),
             one_in=2,
         ),
     )
@@ -170,19 +125,44 @@ class ConsumerGroup(Load):
     producers: int = 1
     consumers: int = 0
     subscribers: int = 3
-    assignor: Assignor = "range"
-    commits: Commits = "after-processing"
+    assignor: Assignor = setting(
+        "range",
+        "Partition assignor. consumer selects the KIP-848 protocol (Kafka 4.0 or later). "
+        "librdkafka has no eager sticky assignor.",
+    )
+    commits: Commits = setting(
+        "after-processing",
+        "Commit mode: auto-commit polled records (auto-delivered, librdkafka's default) or "
+        "processed records (auto-stored), or commit explicitly before or after processing. "
+        "auto-polled is the Java consumer's own auto-commit, without a rebalance listener.",
+    )
     rate_per_s: float = 150
-    process_s: float = 0.002
-    poll_records: int = 50
-    partition_eof: bool = False
+    process_s: float = setting(
+        0.002, "Processing time per record, such as 2ms.", name="process_time"
+    )
+    poll_records: int = setting(50, "Maximum records per poll, as in consume(n).")
+    partition_eof: bool = setting(False, "The members' enable.partition.eof.")
     commit_every: int = 10
-    commit_position: bool = False
-    churn_s: float = 5.0
-    static_members: bool = False
-    mixed_protocols: bool = False
-    freeze_members: bool = False
-    group_reset: GroupReset = "earliest"
+    commit_position: bool = setting(
+        False,
+        "Commit the consumer's position, as commit() without offsets does, instead of the last "
+        "processed offset.",
+    )
+    churn_s: float = churn_every(5.0)
+    static_members: bool = setting(
+        False, "Give each member a group.instance.id, and restart members."
+    )
+    mixed_protocols: bool = setting(
+        False,
+        "Every third member uses the KIP-848 protocol, and the others the classic one with "
+        "--assignor.",
+    )
+    freeze_members: bool = setting(
+        False, "Suspend members before a commit until their session has expired."
+    )
+    group_reset: GroupReset = setting(
+        "earliest", "The members' auto.offset.reset, for partitions without a commit."
+    )
 
     def __post_init__(self) -> None:
         # SendPoll validates the shared fields.

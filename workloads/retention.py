@@ -8,9 +8,10 @@ from harness.core.contract import Contract
 from harness.core.deployment.needs import with_broker_defaults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.version import numbers
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample
 from harness.journals.topic_cleanup import Removal
 from harness.parsers.topic_config import parse_topic_config
 from workloads.clients.client_config import limits_s
@@ -36,35 +37,17 @@ class Retention(MixedProducers):
 
     Besides `consumers`, one consumer rereads the log from its start. Two more pause, and leave the
     offset reset to the client library: one with `earliest`, and one with `latest`.
-
-    Attributes:
-        delete_s: average time between DeleteRecords requests.
-        pause_s: how long the slow consumers stop polling.
-        tiered: move segments to Kafka's `LocalTieredStorage`.
     """
 
     removal: ClassVar[Removal] = "retention"
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag(
-            "delete_records_every",
-            "Average time between DeleteRecords requests. Default: 4s.",
-            field="delete_s",
-        ),
-        Flag(
-            "consumer_pause",
-            "How long the slow consumers stop polling. Default: 14s.",
-            field="pause_s",
-        ),
-        Flag("tiered", "Use tiered storage (KIP-405). Needs Kafka 3.6. Default: off."),
-    )
     search_samples: ClassVar[tuple[Sample, ...]] = (
-        Sample("rate", ("60", "300", "1000"), why="age or size limits the log"),
+        Sample("rate_per_s", (60.0, 300.0, 1000.0), why="age or size limits the log"),
         Sample("transactors", (0, 1, 2), why="the log starts inside a transaction"),
-        Sample("delete_records_every", ("1s", "5s", "1h"), why="requests race with retention"),
-        Sample("consumer_pause", ("4s", "14s"), why="a consumer resumes near the log start"),
+        Sample("delete_s", (1.0, 5.0, 3600.0), why="requests race with retention"),
+        Sample("pause_s", (4.0, 14.0), why="a consumer resumes near the log start"),
         Sample(
             "tiered",
-            (None, "on"),
+            (None, True),
             why="leaders upload and delete remote segments, and followers start above them",
             since=_FIRST_TIERED,
             built_in_only=True,
@@ -72,10 +55,10 @@ class Retention(MixedProducers):
         Sample(
             "topic_config",
             (
-                ["retention.ms=3000", "retention.bytes=-1", "segment.ms=200"],
-                ["retention.ms=15000", "retention.bytes=-1"],
-                ["retention.ms=-1", "retention.bytes=10000", "segment.ms=500"],
-                ["retention.ms=8000", "retention.bytes=200000"],
+                (("retention.ms", "3000"), ("retention.bytes", "-1"), ("segment.ms", "200")),
+                (("retention.ms", "15000"), ("retention.bytes", "-1")),
+                (("retention.ms", "-1"), ("retention.bytes", "10000"), ("segment.ms", "500")),
+                (("retention.ms", "8000"), ("retention.bytes", "200000")),
             ),
             why="a follower or a consumer returns after its position was deleted",
         ),
@@ -84,9 +67,13 @@ class Retention(MixedProducers):
 
     rate_per_s: float = 300
     record_size_bytes: int = 1000
-    delete_s: float = 4.0
-    pause_s: float = 14.0
-    tiered: bool = False
+    delete_s: float = setting(
+        4.0, "Average time between DeleteRecords requests.", name="delete_records_every"
+    )
+    pause_s: float = setting(
+        14.0, "How long the slow consumers stop polling.", name="consumer_pause"
+    )
+    tiered: bool = setting(False, "Use tiered storage (KIP-405). Needs Kafka 3.6.")
 
     def __post_init__(self) -> None:
         MixedProducers.__post_init__(self)

@@ -1,13 +1,15 @@
 """The send_poll workload: producers send, consumers poll, and a final read lists the log."""
 
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import ClassVar, Literal, get_args
 
 from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample
 from harness.journals.topic_cleanup import Removal
 from workloads.clients.client_config import (
     Compression,
@@ -44,19 +46,20 @@ _RECORD_OVERHEAD_BYTES = 10
 
 Partitioning = Literal["turn", "hash", "sticky"]
 
-SEEK_EVERY = Flag(
-    "seek_every",
-    "Average time between a consumer's seeks to an earlier offset, such as 5s. Default: not set.",
-    field="seek_s",
+seek_every = partial(
+    setting,
+    help="Average time between a consumer's seeks to an earlier offset, such as 5s. "
+    "Default: not set.",
+    name="seek_every",
 )
-QUIET = Flag(
-    "quiet",
-    "Send nothing to each partition in turn for this long, such as 10s. Default: not set.",
-    field="quiet_s",
+idle_partitions = partial(
+    setting,
+    help="Send nothing to each partition in turn for this long, such as 10s. Default: not set.",
+    name="idle_partitions",
 )
 RATES = Sample(
-    "rate",
-    ("10", "60", "300", "1000"),
+    "rate_per_s",
+    (10.0, 60.0, 300.0, 1000.0),
     why="partitions get no record between two elections, single records, or a heavy load",
 )
 
@@ -84,17 +87,12 @@ class SendPoll(Load):
             connection's requests in order, so one partition that waits for its followers blocks
             all of that producer's sends to the broker. Ignored if the partitioner chooses.
         keyed: the same as `partitioning="hash"`.
-        partitioning: "turn" is round-robin. "hash" and "sticky" use the client's partitioner, with
-            and without a key.
-        headers: number of headers per record.
         tick_s: each producer sends the records that are due this often, which gives fewer and
             larger batches; 0 spreads them evenly.
         quiet_s: each partition in turn receives nothing for this long; 0 disables it. An idle
             follower keeps a stale high watermark, which the next record exposes.
-        producer_life_s: replace each producer, and so its session, this often; 0 disables it.
         seek_s: average time between a consumer's seeks to an earlier offset; 0 disables it.
             Subscribers never seek.
-        flush_every: send bursts of up to this many records, each with a flush; 0 disables it.
         split_batches: make the leaders reject some batches as too large, so that the producers
             split them (KIP-126). The producers compress, and the topic stores the records
             uncompressed. `batch.size` and `max.message.bytes` are lowered to suit the bursts.
@@ -103,71 +101,59 @@ class SendPoll(Load):
     """
 
     removal: ClassVar[Removal] = "retention"
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag(
-            "partitioning",
-            "How a record's partition is chosen: round-robin (turn), by key (hash), or by the "
-            "sticky partitioner.",
-        ),
-        Flag("headers", "Number of headers per record."),
-        QUIET,
-        Flag(
-            "producer_life",
-            "Replace each producer with a new one this often, such as 5s. Default: not set.",
-            field="producer_life_s",
-        ),
-        SEEK_EVERY,
-        Flag(
-            "tick",
-            "Send the records that are due only this often, such as 250ms. With 0s, each record is "
-            "sent when it is due. Default: 250ms in the scenarios mixed and undisturbed, else 0s.",
-            field="tick_s",
-        ),
-        Flag(
-            "flush_every",
-            "Send bursts of up to this many records, and call the Java producer's flush after "
-            "each. Default: not set.",
-        ),
-        Flag(
-            "split_batches",
-            "Make some batches too large for the topic, so that the Java producer splits them. "
-            "Needs --flush-every. Default: off.",
-        ),
-    )
     search_samples: ClassVar[tuple[Sample, ...]] = (
         RATES,
         Sample(
-            "quiet",
-            (None, None, "3s", "15s"),
+            "quiet_s",
+            (None, None, 3.0, 15.0),
             why="a single record arrives while a follower has a stale high watermark",
         ),
         Sample(
-            "producer_life",
-            (None, None, "3s"),
+            "producer_life_s",
+            (None, None, 3.0),
             why="brokers track many producers, and see new ones while they recover",
         ),
         java_sample(
             Sample("consumers", (1,), why="each client is a JVM"),
-            Sample("producer_life", (None,), why="each new producer is a JVM"),
-            Sample("rate", ("300", "1000"), why="bursts are frequent"),
+            Sample("producer_life_s", (None,), why="each new producer is a JVM"),
+            Sample("rate_per_s", (300.0, 1000.0), why="bursts are frequent"),
             Sample("flush_every", (100, 200), why="a flush waits for several batches"),
-            Sample("split_batches", (None, "on"), why="a batch is replaced while it is in flight"),
+            Sample("split_batches", (None, True), why="a batch is replaced while it is in flight"),
             one_in=3,
         ),
     )
 
     own_partitions: bool = False
     keyed: bool = False
-    partitioning: Partitioning = "turn"
-    headers: int = 0
-    quiet_s: float = 0.0
-    producer_life_s: float = 0.0
-    seek_s: float = 0.0
-    flush_every: int = 0
-    split_batches: bool = False
+    partitioning: Partitioning = setting(
+        "turn",
+        "How a record's partition is chosen: round-robin (turn), by key (hash), or by the sticky "
+        "partitioner.",
+    )
+    headers: int = setting(0, "Number of headers per record.")
+    quiet_s: float = idle_partitions(0.0)
+    producer_life_s: float = setting(
+        0.0, "Replace each producer with a new one this often, such as 5s. Default: not set."
+    )
+    seek_s: float = seek_every(0.0)
+    flush_every: int = setting(
+        0,
+        "Send bursts of up to this many records, and call the Java producer's flush after each. "
+        "Default: not set.",
+    )
+    split_batches: bool = setting(
+        False,
+        "Make some batches too large for the topic, so that the Java producer splits them. Needs "
+        "--flush-every.",
+    )
     isolation: Isolation = "read_committed"
     read_stall_s: float = 60.0
-    tick_s: float = 0.0
+    tick_s: float = setting(
+        0.0,
+        "Send the records that are due only this often, such as 250ms. With 0s, each record is "
+        "sent when it is due. Default: 250ms in the scenarios mixed and undisturbed, else 0s.",
+        may_be_zero=True,
+    )
 
     def __post_init__(self) -> None:
         self.reject_beyond(

@@ -11,14 +11,15 @@ from harness.core.deployment.needs import with_broker_defaults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.kafka.share import ShareLimits
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.version import numbers
 from harness.core.workload import CALM_SHARE, ClientSpec, Move, transactional_ids_of, workload
-from harness.core.workload_settings import Flag, Sample
 from harness.parsers.client_overrides import parse_overrides
 from workloads.clients.client_config import Config, limits_s, overridden, share_consumer_config
 from workloads.clients.group_config import SESSION_MS
 from workloads.send_poll import SendPoll
-from workloads.support.group_moves import CHURN_EVERY, MAX_MEMBERS, MoveSchedule, member_process
+from workloads.support.group_moves import MAX_MEMBERS, MoveSchedule, churn_every, member_process
 from workloads.support.load import Load
 from workloads.transactional import Transactional
 
@@ -52,26 +53,8 @@ class ShareGroup(Load):
             records only if there are more members than partitions.
         lock_s: the acquisition lock duration of a built-in cluster.
         delivery_limit: its delivery count limit.
-        stall_s: average time between a member's stalls; 0 disables them.
-        transactions: the producers commit and abort transactions.
-        churn_s: average time between joins, leaves and kills; 0 disables them.
     """
 
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag(
-            "lock_duration",
-            "How long a delivered record is locked for its member, 1s to 30s. Default: 2s.",
-            field="lock_s",
-        ),
-        Flag("delivery_limit", "Delivery attempts after which a record is archived, 2 to 10."),
-        Flag(
-            "stall_every",
-            "Average time between a member's stalls with records in hand, such as 10s.",
-            field="stall_s",
-        ),
-        Flag("transactions", "Send in transactions, some of which abort. Default: off."),
-        CHURN_EVERY,
-    )
     calm_share: ClassVar[float] = CALM_SHARE
     search_apis: ClassVar[tuple[str, ...]] = (
         "ShareFetch",
@@ -80,12 +63,14 @@ class ShareGroup(Load):
     )
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample(
-            "rate", ("10", "150", "300", "1000"), why="a fetch acquires one record, or many batches"
+            "rate_per_s",
+            (10.0, 150.0, 300.0, 1000.0),
+            why="a fetch acquires one record, or many batches",
         ),
-        Sample("topic_partitions", (2, 2, 6), why="members share a partition, or have several"),
-        Sample("lock_duration", ("1s", "5s"), why="locks expire during a fault, or outlast it"),
+        Sample("partitions", (2, 2, 6), why="members share a partition, or have several"),
+        Sample("lock_s", (1.0, 5.0), why="locks expire during a fault, or outlast it"),
         Sample("delivery_limit", (5, 5, 10), why="records are archived early or late"),
-        Sample("transactions", (None, "on"), why="locked ranges hold aborted records and markers"),
+        Sample("transactions", (None, True), why="locked ranges hold aborted records and markers"),
     )
     max_scenario_partitions: ClassVar[int] = 2
 
@@ -94,11 +79,19 @@ class ShareGroup(Load):
     consumers: int = 0
     subscribers: int = 4
     rate_per_s: float = 150
-    lock_s: float = 2.0
-    delivery_limit: int = 5
-    stall_s: float = 10.0
-    transactions: bool = False
-    churn_s: float = 5.0
+    lock_s: float = setting(
+        2.0,
+        "How long a delivered record is locked for its member, 1s to 30s.",
+        name="lock_duration",
+    )
+    delivery_limit: int = setting(5, "Delivery attempts after which a record is archived, 2 to 10.")
+    stall_s: float = setting(
+        10.0,
+        "Average time between a member's stalls with records in hand, such as 10s.",
+        name="stall_every",
+    )
+    transactions: bool = setting(False, "Send in transactions, some of which abort.")
+    churn_s: float = churn_every(5.0)
 
     def __post_init__(self) -> None:
         # This validates the shared fields.

@@ -5,9 +5,10 @@ from typing import ClassVar
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.workload import ClientSpec, workload
-from harness.core.workload_settings import Flag, Sample
 from workloads.clients.client_config import (
     Config,
     consumer_config,
@@ -19,9 +20,9 @@ from workloads.send_poll import (
     FIRST_CONSUMER,
     FIRST_PRODUCER,
     RATES,
-    SEEK_EVERY,
     SendPoll,
     java_sample,
+    seek_every,
 )
 from workloads.support.load import Load
 
@@ -50,10 +51,8 @@ class Transactional(Load):
         consumers: read_committed consumers that each assign themselves all partitions.
         uncommitted: the same with read_uncommitted, so they may see aborted records.
         subscribers: read_committed members of one consumer group.
-        seek_s: average time between a consumer's seeks to an earlier offset; 0 disables it.
         most_sends: maximum records per transaction; the minimum is 1.
         abort_share: fraction of transactions that abort on purpose.
-        takeover_share: fraction of transactions in which a second client takes over.
         timeout_s: `transaction.timeout.ms`. An abandoned transaction blocks read_committed
             consumers until the coordinator aborts it, this long after it began.
         think_s: one transaction in ten pauses midway for up to this long; 0 disables it. Above
@@ -63,36 +62,17 @@ class Transactional(Load):
             run. 0 disables it.
     """
 
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        SEEK_EVERY,
-        Flag(
-            "transaction_timeout",
-            "The producers' transaction.timeout.ms, such as 10s. Default: 60s.",
-            field="timeout_s",
-        ),
-        Flag(
-            "think_time",
-            "One transaction in ten pauses midway for up to this long, such as 30s. Default: 0.",
-            field="think_s",
-        ),
-        Flag("takeover_share", "Fraction of transactions in which a second client takes over."),
-        Flag(
-            "epochs_left",
-            "Use up the epochs of each transactional id before the run, except for this many. "
-            "Default: use up none.",
-        ),
-    )
     search_apis: ClassVar[tuple[str, ...]] = ("AddPartitionsToTxn", "TxnOffsetCommit", "EndTxn")
     search_samples: ClassVar[tuple[Sample, ...]] = (
         RATES,
         Sample(
-            "transaction_timeout",
-            ("60s", "10s", "5s"),
+            "timeout_s",
+            (60.0, 10.0, 5.0),
             why="coordinators abort transactions that a fault or the application delays",
         ),
         Sample(
-            "think_time",
-            (None, None, "3s", "30s"),
+            "think_s",
+            (None, None, 3.0, 30.0),
             why="transactions stay open during faults and past their timeout",
         ),
         java_sample(
@@ -106,13 +86,25 @@ class Transactional(Load):
     consumers: int = 1
     uncommitted: int = 1
     rate_per_s: float = 100
-    seek_s: float = 0.0
+    seek_s: float = seek_every(0.0)
     most_sends: int = 8
     abort_share: float = 0.1
-    takeover_share: float = 0.05
-    timeout_s: float = 60.0
-    think_s: float = 0.0
-    epochs_left: int = 0
+    takeover_share: float = setting(
+        0.05, "Fraction of transactions in which a second client takes over."
+    )
+    timeout_s: float = setting(
+        60.0, "The producers' transaction.timeout.ms, such as 10s.", name="transaction_timeout"
+    )
+    think_s: float = setting(
+        0.0,
+        "One transaction in ten pauses midway for up to this long, such as 30s. Default: 0.",
+        name="think_time",
+    )
+    epochs_left: int = setting(
+        0,
+        "Use up the epochs of each transactional id before the run, except for this many. "
+        "Default: use up none.",
+    )
 
     def __post_init__(self) -> None:
         # SendPoll validates the shared fields.

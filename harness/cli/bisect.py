@@ -13,8 +13,8 @@ from harness.cli.options import (
     Resume,
     RunFolder,
     Store,
-    stored_experiment,
 )
+from harness.cli.run_flags import stored_experiment
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
 from harness.core.scenario import Scenario

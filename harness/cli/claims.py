@@ -22,10 +22,12 @@ from harness.cli.options import (
     Store,
 )
 from harness.cli.session import campaign_session, end
-from harness.cli.settings import SETTINGS, option, pair
+from harness.cli.settings import option
 from harness.cli.sources import ConfiguredCommand, RunningCommand
+from harness.configuration.setting_text import pair
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import settings_in
 
 if TYPE_CHECKING:
     from harness.lab.claim import Claim
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
 class ClaimsCommand(RunningCommand):
     """Takes only cluster settings from the project; a claim sets its contract, load and faults."""
 
-    must_honour = {each.name for each in SETTINGS if each.owner is ClusterSpec} - {
+    must_honour = {each.name for each in settings_in(ClusterSpec).values()} - {
         "kafka",
         "kafka_patch",
     }

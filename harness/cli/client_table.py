@@ -9,8 +9,11 @@ import typer
 from harness.cli import console
 from harness.cli.nightly import explicit_flags
 from harness.cli.session import end
-from harness.cli.settings import Flags, scenario_of
+from harness.configuration.setting_text import (
+    BY_NAME,
+)
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 
 if TYPE_CHECKING:
     from harness.campaigns.matrix.clients import ClientTable
@@ -18,22 +21,19 @@ if TYPE_CHECKING:
 
 DEFAULT_RUNS = 2
 _SET_BY_PLANS = (
-    "scenario", "workload", "duration", "faults", "dense_faults", "targets", "patterns", "hold",
-    "gap",
+    "workload", "duration", "faults", "dense_faults", "targets", "patterns", "hold", "gap",
 )  # fmt: skip
-_SELECTORS = ("client", "client_cmd", "seed")
 
 
 def run_table(
-    context: typer.Context, given: Flags, guarantees: str, seeds: range, session: "Session"
+    context: typer.Context, given: RunSettings, guarantees: str, seeds: range, session: "Session"
 ) -> "tuple[Path, ClientTable]":
     """Run the cells that the flags select, or raise UsageError."""
     from harness.campaigns.matrix.clients import LIBRARIES, row_name, run_client_table
     from harness.campaigns.matrix.guarantees import GUARANTEES
     from harness.campaigns.shared.campaign import with_own_default_kafka
-    from harness.campaigns.shared.resume import on_default_kafka
 
-    if conflicts := explicit_flags(context, {name: given[name] for name in _SET_BY_PLANS}):
+    if conflicts := explicit_flags(context, ("scenario", *_SET_BY_PLANS)):
         listed = ", ".join(conflicts).replace("--scenario", "the scenario")
         raise UsageError(f"Each guarantee has its own plan: leave out {listed}.")
     names = list(GUARANTEES) if guarantees == "all" else _split(guarantees)
@@ -41,18 +41,14 @@ def run_table(
         raise UsageError(
             f"--guarantees cannot be {guarantees!r}: choose all, or from {', '.join(GUARANTEES)}."
         )
-    clients = _split(given["client"] or "")
-    if given["client_cmd"] is not None:
-        clients.append(f"command:{given['client_cmd']}")
+    clients = _split(given.client or "")
+    if given.client_cmd is not None:
+        clients.append(f"command:{given.client_cmd}")
     rows = list(dict.fromkeys(map(row_name, clients or LIBRARIES)))
-    flags = {
-        name: value
-        for name, value in given.items()
-        if name not in (*_SET_BY_PLANS, *_SELECTORS) and value not in (None, (), [])
-    }
-    start = partial(run_client_table, rows, names, flags)
+    of_plans = (BY_NAME[name].field for name in _SET_BY_PLANS)
+    shared = given.without("scenario", "client", "client_cmd", *of_plans)
     return with_own_default_kafka(
-        session, lambda own: start(on_default_kafka(scenario_of, own.default_kafka), own, seeds)
+        session, partial(run_client_table, rows, names, shared, seeds=seeds)
     )
 
 

@@ -10,9 +10,14 @@ from typer.core import TyperCommand
 
 from harness.cli.help_text import HELP_ALL, write_help
 from harness.cli.scenario_file import is_scenario_file
-from harness.cli.settings import BY_NAME, LIST_MARK
-from harness.cli.single_values import OF_PROGRAM, several_values
+from harness.cli.single_values import OF_PROGRAM
+from harness.configuration.setting_text import (
+    BY_NAME,
+    several_values,
+    spelled,
+)
 from harness.core.scenario import SCENARIOS
+from harness.core.settings.declaration import LIST_MARK
 from harness.parsers.spellings import matching_choice, parse_switch
 
 
@@ -102,7 +107,7 @@ def _after(spell: Callable[[str], str], convert: Callable[..., Any]) -> Callable
 
 
 def _spell_setting(name: str, _context: object, _parameter: object, value: str | None) -> object:
-    return value and ",".join(map(BY_NAME[name].spell, value.split(",")))
+    return value and ",".join(spelled(BY_NAME[name], each) for each in value.split(","))
 
 
 def with_flag_spellings(args: Sequence[str]) -> list[str]:

@@ -1,11 +1,24 @@
 """The value that each setting of `run` has if nobody sets it."""
 
+from dataclasses import fields
 from functools import cache
 from typing import Any
 
-from harness.cli.settings import BY_NAME, Setting, flags_of, scenario_of
-from harness.core.fault import describe
+from harness.cli.scenario_file import scenario_flags
+from harness.configuration.configure import configure
+from harness.configuration.setting_text import (
+    BY_NAME,
+    write_value,
+)
 from harness.core.scenario import Scenario
+from harness.core.settings.declaration import CALLS, Setting
+from harness.core.settings.record import (
+    RunSettings,
+    settings,
+    settings_of,
+    workloads_by_setting,
+)
+from harness.core.support.registry import registered_name
 from harness.core.workload import WORKLOADS
 
 MARK = "Default: "
@@ -25,35 +38,30 @@ def help_and_default(parameter: Any) -> tuple[str, str]:  # noqa: ANN401 (click'
 
 def defaults_by_workload() -> dict[str, dict[str, object]]:
     """Return the values that differ from those of a plain `run`, by workload and flag."""
-    usual, program = (
-        flags_of(_default_scenario()),
-        {"app": "a", "app_input": "b", "app_output": "c"},
-    )
-    chosen = {
-        name: {"workload": name} for name in WORKLOADS if name not in ("none", usual["workload"])
-    }
+    usual = scenario_flags(_default_scenario())
+    others = (name for name in WORKLOADS if name not in ("none", usual["workload"]))
+    chosen = {name: settings(workload_name=name) for name in others}
+    chosen["app"] = settings(app="a", app_input="b", app_output="c")
     return {
         name: {
             key: f"({len(value)} values)" if isinstance(value, list) else value
-            for key, value in flags_of(scenario_of(settings)).items()
+            for key, value in scenario_flags(configure(each)).items()
             if key != "workload" and value != usual.get(key, value)
         }
-        for name, settings in (chosen | {"app": program}).items()
+        for name, each in chosen.items()
     }
 
 
 def _value_of(setting: Setting) -> object:
-    scenario = _default_scenario()
-    value = flags_of(scenario).get(setting.name.replace("_", "-"))
-    if setting.syntax == "calls":
-        names = (describe(each)["name"] for each in getattr(scenario.schedule, setting.name))
-        value = list(dict.fromkeys(names)) or None
-    if value is None and hasattr(setting.owner, "cli_flags"):
-        field = setting.owner.__dataclass_fields__[setting.field]  # type: ignore[attr-defined]
-        value = setting.to_file_value(field.default)
-    return ", ".join(value) if isinstance(value, list) else value
+    value = settings_of(_default_scenario()).get(setting.field)
+    if setting.syntax in CALLS:
+        return ", ".join(dict.fromkeys(map(registered_name, value))) or None
+    if value is None and setting in workloads_by_setting():
+        value = next(each.default for each in fields(setting.owner) if each.name == setting.field)
+    written = write_value(setting, value)
+    return ", ".join(written) if isinstance(written, list) else written
 
 
 @cache
 def _default_scenario() -> Scenario:
-    return scenario_of({})
+    return configure(RunSettings())

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.cli.settings import BY_NAME, setting_name
+from harness.cli.settings import setting_for
 from harness.cli.single_values import COMMANDS, are_templates, are_words
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
@@ -40,7 +40,7 @@ def kind_of_file(path: Path) -> FileKind:
 
 def _varies(name: str, node: Any) -> bool:  # noqa: ANN401 (PyYAML's node)
     """Return whether a setting has several values in a form that only a night file has."""
-    setting = BY_NAME.get(setting_name(name))
+    setting = setting_for(name)
     if node.id == "scalar" or (setting is None and name != "scenario"):
         return False
     if setting is not None and setting.name == "app_record":

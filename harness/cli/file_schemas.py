@@ -12,15 +12,19 @@ from typing import Any
 from harness.cli.defaults import help_and_default
 from harness.cli.known_file import BUILTIN, FIELDS, FINGERPRINT, REQUIRED
 from harness.cli.scenario_file import STEP_KEYS
-from harness.cli.settings import BY_NAME, Setting
 from harness.cli.single_values import COMMANDS
 from harness.cli.sources import all_settings
 from harness.configuration.field_values import choices_of
+from harness.configuration.setting_text import (
+    BY_NAME,
+)
+from harness.configuration.upgrade import RENAMED
 from harness.core.app.case import CASES
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.event import EVENTS
 from harness.core.fault import FAULTS, TARGETS
 from harness.core.pattern import PATTERNS
+from harness.core.settings.declaration import CALLS, Setting
 from harness.core.workload import WORKLOADS
 from harness.parsers.duration import UNIT_WORDS
 from harness.parsers.spellings import SWITCHES
@@ -60,7 +64,7 @@ def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (cli
         setting = BY_NAME.get(name)
         if is_night and setting is None and name != "scenario":
             continue
-        key = setting.flag[2:] if setting else name.replace("_", "-")
+        key = name.replace("_", "-")
         value = _value(setting) if setting else _reference("integer") if name == "seed" else _PLAIN
         if "anyOf" in value:
             definitions[key], value = value, _reference(key)
@@ -70,8 +74,9 @@ def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (cli
             "anyOf": _forms(setting, value, is_night=is_night),
         }
         # Other spellings are accepted, but not suggested.
-        if "_" in name or name != key:
-            pattern = "|".join(dict.fromkeys(re.sub("[-_]", "[-_]", text) for text in (key, name)))
+        known = [name, *(old for old, new in RENAMED.items() if new == name)]
+        if "_" in "".join(known):
+            pattern = "|".join(each.replace("_", "[-_]") for each in known)
             spellings[f"^({pattern})$"] = {"$ref": f"#/properties/{key}"}
     if is_night:
         names = "|".join([*(f"^{key}$" for key in keys), *spellings])
@@ -104,9 +109,8 @@ def _forms(setting: Setting | None, value: Schema, *, is_night: bool) -> list[Sc
 
 
 def _value(setting: Setting) -> Schema:
-    if setting.syntax in ("duration", "durations", "pairs", "calls"):
-        name = setting.name.removeprefix("dense_") if setting.syntax == "calls" else setting.syntax
-        return _reference(name)
+    if setting.syntax in ("duration", "durations", "pairs", *CALLS):
+        return _reference(setting.syntax)
     if setting.name == "workload":
         return _names([*WORKLOADS])
     if setting.name == "app_cases":
@@ -175,7 +179,7 @@ def _known() -> Schema:
 
 
 def _reference(name: str) -> Schema:
-    name = f"{name}-call" if name in ("faults", "targets", "patterns") else name
+    name = f"{name}-call" if name in CALLS else name
     return {"$ref": f"#/definitions/{name}"}
 
 

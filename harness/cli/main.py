@@ -44,7 +44,6 @@ from harness.cli.options import (
     Verified,
     Watch,
     WwDeps,
-    experiment,
 )
 from harness.cli.process import (
     INTERRUPTED,
@@ -56,6 +55,7 @@ from harness.cli.process import (
 )
 from harness.cli.prune import prune
 from harness.cli.report import report
+from harness.cli.run_flags import experiment
 from harness.cli.search import search
 from harness.cli.shrink import shrink
 from harness.cli.sources import ConfiguredCommand, RunningCommand

@@ -1,6 +1,5 @@
 """The `matrix` command."""
 
-from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -12,26 +11,36 @@ from harness.cli import console
 from harness.cli.client_table import DEFAULT_RUNS, print_table, run_table
 from harness.cli.options import (
     DEFAULT_STORE,
-    MATRIX_DEFAULTS,
     Json,
     Keep,
     Master,
     Resume,
     Store,
-    contracts,
 )
+from harness.cli.run_flags import experiments
 from harness.cli.session import campaign_session, end
-from harness.cli.settings import BY_NAME, Flags, scenario_of
+from harness.cli.settings import option, parameter
+from harness.configuration.setting_text import BY_NAME, read_flags, read_value
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 
 _SEED = 1
 """The default seed is fixed so that a matrix can be resumed."""
+_DIMENSIONS = {
+    "kafka": "", "acks": "0,1,all", "min_isr": "1,2", "idempotence": "on,off",
+    "unclean_election": "off", "max_in_flight": "",
+}  # fmt: skip
+"""The settings that a matrix varies, with their default values. "" keeps the scenario's value."""
 
 
-@contracts
+@experiments(
+    seed=Annotated[int | None, option("--seed", help="Seed of the plan. Default: 1.", min=0)],
+    **{name: parameter(name, takes_list=True) for name in _DIMENSIONS},
+)
 def matrix(
-    given: Flags,
-    context: typer.Context = None,  # type: ignore[assignment]  # typer always passes it
+    given: RunSettings,
+    chosen_seed: int | None,
+    ctx: typer.Context = None,  # type: ignore[assignment]  # typer always passes it
     guarantees: Annotated[
         str | None,
         typer.Option(
@@ -67,41 +76,37 @@ def matrix(
     )
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
     from harness.campaigns.shared.resume import on_default_kafka
+    from harness.configuration.configure import DEFAULT_SCENARIO as DEFAULT_MIX
+    from harness.configuration.configure import configure
     from harness.configuration.gaps import gap_lines
-    from harness.configuration.overrides import DEFAULT_SCENARIO as DEFAULT_MIX
-    from harness.configuration.stated_contract import source_lines, stated_flags
+    from harness.configuration.stated_contract import source_lines, stated_settings
     from harness.provision.versions import reject_unknown_versions
 
-    seed = _SEED if given["seed"] is None else given["seed"]
+    seed = _SEED if chosen_seed is None else chosen_seed
+    lists = {name: ctx.params[name] for name in _DIMENSIONS}
     new_session = partial(
         campaign_session, store=store, resume=resume, master=master, keep_cluster=keep_cluster
     )
     if guarantees is not None:
         seeds = range(seed, seed + (runs or DEFAULT_RUNS))
         with new_session() as session:
-            folder, table = run_table(context, given, guarantees, seeds, session)
+            folder, table = run_table(ctx, given | read_flags(lists), guarantees, seeds, session)
         print_table(folder, table, session, as_json=as_json)
     if runs is not None:
         raise UsageError("--runs applies only to --guarantees: leave it out.")
-    default = DEFAULT_SCENARIO if given["faults"] is None else DEFAULT_MIX
-    common = {**given, "seed": seed, "scenario": given["scenario"] or default}
-    dimensions: dict[str, Sequence[Any]] = {
-        name: BY_NAME[name].split_values(given[name] or default) or [None]
-        for name, default in MATRIX_DEFAULTS.items()
-    }
+    default = DEFAULT_MIX if given.has("faults") else DEFAULT_SCENARIO
+    common = given.replace(scenario=given.scenario or default)
+    dimensions = {name: _values(name, lists[name] or _DIMENSIONS[name]) for name in lists}
     # If this combination cannot be run, `combine` reports why.
     with suppress(UsageError):
-        unvaried = scenario_of(
-            {**common, **dict.fromkeys(dimensions), "acks": "all", "kafka": dimensions["kafka"][0]}
+        stated = stated_settings(
+            configure(common.replace(acks="all", kafka=dimensions["kafka"][0]))
         )
-        stated = stated_flags(unvaried)
-        dimensions |= {name: [None] for name in stated if name in dimensions and not given[name]}
+        dimensions |= {name: [None] for name in lists if stated.has(name) and not lists[name]}
 
     def start(session: Session) -> tuple[Path, ContractMatrix]:
-        make = on_default_kafka(scenario_of, session.default_kafka)
-        scenarios, left_out = combine(
-            dimensions, lambda choice: make({**common, **choice}, None), seed=seed
-        )
+        make = on_default_kafka(session.default_kafka)
+        scenarios, left_out = combine(common, dimensions, make, seed=seed)
         say = session.progress.say
         notes = (
             line
@@ -125,3 +130,9 @@ def matrix(
     console.print_lines(run.state.notes)
     console.say(f"  table: {folder / 'matrix.html'}")
     end(session, run.document(folder), run.verdict.exit_code, as_json=as_json)
+
+
+def _values(name: str, text: str) -> list[Any]:
+    """Return the distinct values of a comma-separated list, or else None alone."""
+    parts = filter(None, map(str.strip, text.split(",")))
+    return list(dict.fromkeys(read_value(BY_NAME[name], part) for part in parts)) or [None]

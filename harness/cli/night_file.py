@@ -8,26 +8,26 @@ from pathlib import Path
 from typing import Any
 
 from harness.campaigns.nightly.run_titles import flag_text
-from harness.campaigns.nightly.user_matrix import Choice, NightMatrix
+from harness.campaigns.nightly.user_matrix import Choice, NightMatrix, Written
 from harness.cli.file_kinds import reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import (
-    BY_NAME,
-    Flags,
-    as_given,
-    is_text_setting,
-    scenario_of,
-    setting_name,
-)
+from harness.cli.settings import as_given, is_text_setting, setting_for
 from harness.cli.single_values import (
     COMMANDS,
     QUOTE_RECORD,
     are_templates,
     cannot_be_commands,
 )
+from harness.configuration.configure import configure
 from harness.configuration.gaps import gap_lines
 from harness.configuration.secret_flags import hidden
+from harness.configuration.setting_text import (
+    BY_NAME,
+    read_flags,
+    spelled,
+)
 from harness.configuration.stated_contract import source_lines
+from harness.configuration.upgrade import setting_name
 from harness.configuration.versions import reject_misspelt_versions
 from harness.configuration.yaml_file import (
     Mistake,
@@ -40,44 +40,41 @@ from harness.configuration.yaml_file import (
 )
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS, Scenario
+from harness.core.settings.record import RunSettings
 from harness.parsers.spellings import registered_spelling
 
 TEMPLATE = Path(__file__).with_name("night.yaml")
 _EXCLUDE, _SCENARIO = "exclude", "scenario"
+_Choices = tuple[Choice, ...]
 
 
-def read_night(path: Path, *, below: Flags, seed: int | None) -> NightMatrix:
+def read_night(path: Path, *, below: RunSettings, seed: int | None) -> NightMatrix:
     """Read a campaign file, with defaults from `below`; raise UsageError for mistakes."""
     reject_other_kind(path, expected="night file", advice="name it there as `compose: FILE`")
     file = read_yaml(path, what="nightly campaign file", is_text=is_text_setting)
     if not isinstance(file.document, dict):
         reject(path, [file.mistake((), "The file must be a mapping of settings.")])
     mistakes: list[Mistake] = []
-    common, choices = dict[str, Any](), dict[str, tuple[Choice, ...]]()
-    for name, written in file.document.items():
-        if name == _EXCLUDE:
+    common, values, choices = RunSettings(), dict[str, _Choices](), dict[str, _Choices]()
+    for key, written in file.document.items():
+        if key == _EXCLUDE:
             continue
-        value = _with_pairs(name, written)
-        parsed = _choices(file, name, value)
+        name, value = setting_name(str(key)), _with_pairs(key, written)
+        parsed = _choices(file, key, value)
         if isinstance(parsed, Mistake):
             mistakes.append(parsed)
-        elif _varies(name, value):
-            choices[setting_name(name)] = parsed
+            continue
+        values[name] = parsed
+        if _varies(key, value):
+            choices[name] = parsed
         else:
-            common[setting_name(name)] = parsed[0].value
-    values = {name: [value] for name, value in common.items()}
-    values |= {name: [choice.value for choice in each] for name, each in choices.items()}
+            common |= parsed[0].settings
     exclude, wrong = _excluded(file, values)
     reject(path, [*mistakes, *wrong])
-    scenarios = [common.get(_SCENARIO, ""), *(each.value for each in choices.get(_SCENARIO, ()))]
+    scenarios = (str(each.settings.scenario) for each in values.get(_SCENARIO, ()))
+    files = {name: _settings_in(name) for name in filter(is_scenario_file, scenarios)}
     return NightMatrix(
-        make=scenario_of,
-        below=below,
-        files={name: _settings_in(name) for name in filter(is_scenario_file, scenarios)},
-        common=common,
-        choices=choices,
-        exclude=exclude,
-        seed=seed,
+        below=below, files=files, common=common, choices=choices, exclude=exclude, seed=seed
     )
 
 
@@ -88,8 +85,8 @@ def describe_night(night: NightMatrix) -> tuple[int, list[str], bool]:
     """
     scenarios: list[Scenario] = []
 
-    def make(flags: Flags, topic: str) -> Scenario:
-        scenarios.append(night.make(flags, topic))
+    def make(settings: RunSettings) -> Scenario:
+        scenarios.append(configure(settings))
         return scenarios[-1]
 
     runnable, left_out = replace(night, make=make).combinations()
@@ -110,9 +107,9 @@ def write_template(path: Path, text: str) -> None:
         raise UsageError(f"{path} cannot be written ({error.strerror}): name another.") from error
 
 
-def _choices(file: YamlFile, name: object, value: Any) -> tuple[Choice, ...] | Mistake:  # noqa: ANN401 (what the file holds)
+def _choices(file: YamlFile, name: object, value: Any) -> _Choices | Mistake:  # noqa: ANN401 (what the file holds)
     """Return the values of a setting with their weights, or what is wrong with it."""
-    known = [setting.flag.removeprefix("--") for setting in BY_NAME.values()]
+    known = [setting.key for setting in BY_NAME.values()]
     if not _is_known(name):
         words = f"There is no setting {name}.{nearest(str(name), [*known, _SCENARIO, _EXCLUDE])}"
         return file.mistake((name,) if isinstance(name, str) else (), words)
@@ -135,9 +132,7 @@ def _choices(file: YamlFile, name: object, value: Any) -> tuple[Choice, ...] | M
         if (number := _weight(weight)) is None:
             return file.mistake((*place, str(each)), f"The weight of {each} must be a number.")
         try:
-            given = _given(str(name), each)
-            _check(str(name), given)
-            choices.append(Choice(value=given, weight=number))
+            choices.append(_choice(str(name), each, number))
         except UsageError as error:
             at = (*place, str(each)) if isinstance(value, dict) else place
             return file.mistake(at, str(error))
@@ -162,26 +157,32 @@ def _with_pairs(name: object, value: Any) -> Any:  # noqa: ANN401 (what the file
     return value
 
 
-def _check(name: str, given: Any) -> None:  # noqa: ANN401 (any flag's)
-    """Raise UsageError if the value is invalid for the setting."""
-    if name == _SCENARIO:
-        # A scenario file is checked when it is read.
-        if not is_scenario_file(given):
-            SCENARIOS[registered_spelling(given, SCENARIOS)]
-        return
-    BY_NAME[setting_name(name)].check(given)
+def _choice(key: str, value: Any, weight: float = 1.0) -> Choice:  # noqa: ANN401 (what the file holds)
+    """Read a scalar or a list of scalars. Raises UsageError if it is invalid for the setting."""
+    name, plain = setting_name(key), value if isinstance(value, list) else [value]
+    if not all(isinstance(each, (str, bool, int, float)) for each in plain):
+        raise UsageError(f"{value!r} must be a plain value.")
+    is_one_file = name == "compose" and len(plain) == 1
+    given = hidden(
+        name, as_given(value, repeatable=_is_repeatable(name) and not is_one_file, name=name)
+    )
+    # A scenario file is checked when it is read.
+    if name == _SCENARIO and not is_scenario_file(given):
+        SCENARIOS[registered_spelling(given, SCENARIOS)]
+    # The campaign compares workloads by name. Other values are stored as they were written.
+    return Choice.read(name, spelled(BY_NAME[name], given) if name == "workload" else given, weight)
 
 
 def _excluded(
-    file: YamlFile, values: Mapping[str, list[Any]]
-) -> tuple[tuple[Flags, ...], list[Mistake]]:
+    file: YamlFile, values: Mapping[str, _Choices]
+) -> tuple[tuple[Written, ...], list[Mistake]]:
     """Return the combinations that are not run, and what is wrong with them."""
     given = file.document.get(_EXCLUDE) or []
     if not isinstance(given, list) or not all(isinstance(each, dict) and each for each in given):
         words = "exclude must be a list of mappings from settings to values."
         return (), [file.mistake((_EXCLUDE,), words)]
     mistakes = list[Mistake]()
-    entries = list[Flags]()
+    entries = list[Written]()
     for number, entry in enumerate(given):
         read = dict[str, Any]()
         for name, value in entry.items():
@@ -191,47 +192,44 @@ def _excluded(
                 mistakes.append(file.mistake(place, words))
                 continue
             try:
-                given_value = _given(str(name), _with_pairs(name, value))
-                read[setting_name(name)] = _matching(name, given_value, values[setting_name(name)])
+                excluded = _choice(str(name), _with_pairs(name, value))
+                read |= _matching(name, excluded, values[setting_name(name)]).written
             except UsageError as error:
                 mistakes.append(file.mistake(place, str(error)))
         entries.append(read)
     return tuple(entries), mistakes
 
 
-def _matching(name: str, excluded: Any, values: list[Any]) -> Any:  # noqa: ANN401 (any flag's)
+def _matching(key: str, excluded: Choice, choices: _Choices) -> Choice:
     """Return the file's value that an exclusion names, or raise UsageError."""
-    for value in values:
-        if _comparable(name, value) == _comparable(name, excluded):
-            return value
-    text, texts = flag_text(excluded), [flag_text(value) for value in values]
+    for choice in choices:
+        if _comparable(choice) == _comparable(excluded):
+            return choice
+    text, *texts = (flag_text(*each.written.values()) for each in (excluded, *choices))
     hint = nearest(text, texts) or f" It has {'; '.join(texts)}."
-    raise UsageError(f"The file has no {name} {text}, so it excludes nothing.{hint}")
+    raise UsageError(f"The file has no {key} {text}, so it excludes nothing.{hint}")
 
 
-def _comparable(name: str, value: Any) -> object:  # noqa: ANN401 (any flag's)
-    """Return a form in which spellings of one value are equal, such as 90s and 1m30s."""
-    setting = BY_NAME.get(setting_name(name))
-    if setting is None:
-        return value
-    parsed = setting.parse(value)
-    return sorted(parsed) if setting.syntax in ("pairs", "calls") else parsed
+def _comparable(choice: Choice) -> list[object]:
+    """Return a form in which spellings of one value are equal, as are lists in another order."""
+    values = choice.settings.given().values()
+    return [sorted(map(repr, each)) if isinstance(each, tuple) else each for each in values]
 
 
-def _settings_in(path: str) -> Flags:
+def _settings_in(path: str) -> RunSettings:
     """Return a scenario file's settings and steps, except the seed, which the campaign draws."""
-    file = read_scenario_file(Path(path))
+    file, settings = read_scenario_file(Path(path)), RunSettings()
 
-    def check(name: str, value: Any) -> None:  # noqa: ANN401 (what the file holds)
+    def add(name: str, value: Any) -> None:  # noqa: ANN401 (what the file holds)
+        nonlocal settings
         if name == "seed":
             return
         if not _is_known(name) or (name == _SCENARIO and is_scenario_file(value)):
             raise UsageError(f"A nightly campaign does not support {name}: remove it.")
-        _check(name, _given(name, value))
+        settings |= _choice(name, value).settings
 
-    file.reject(check)
-    read = {name: _given(name, value) for name, value in file.settings.items() if name != "seed"}
-    return read if file.steps is None else {**read, "steps": file.steps}
+    file.reject(add)
+    return settings | read_flags({"steps": file.steps})
 
 
 def _varies(name: object, value: Any) -> bool:  # noqa: ANN401 (what the file holds)
@@ -250,27 +248,15 @@ def _varies(name: object, value: Any) -> bool:  # noqa: ANN401 (what the file ho
     return isinstance(value, (dict, list))
 
 
-def _given(name: str, value: Any) -> Any:  # noqa: ANN401 (what the file holds)
-    """Return a scalar or a list of scalars in its command-line form."""
-    plain = value if isinstance(value, list) else [value]
-    if not all(isinstance(each, (str, bool, int, float)) for each in plain):
-        raise UsageError(f"{value!r} must be a plain value.")
-    is_one_file = name == "compose" and len(plain) == 1
-    given = as_given(value, repeatable=_is_repeatable(name) and not is_one_file, name=name)
-    given = hidden(setting_name(name), given)
-    # The campaign compares workloads by name. Other values are stored as they were written.
-    return BY_NAME[name].spell(given) if name == "workload" else given
-
-
 def _is_known(name: object) -> bool:
     return isinstance(name, str) and (name == _SCENARIO or setting_name(name) in BY_NAME)
 
 
 def _takes_pairs(name: str) -> bool:
-    setting = BY_NAME.get(setting_name(name))
+    setting = setting_for(name)
     return setting is not None and setting.syntax == "pairs"
 
 
 def _is_repeatable(name: str) -> bool:
-    setting = BY_NAME.get(setting_name(name))
+    setting = setting_for(name)
     return setting is not None and setting.is_repeatable

@@ -1,6 +1,6 @@
 """The `nightly` command."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal
@@ -28,15 +28,19 @@ from harness.cli.options import (
     new_seed,
 )
 from harness.cli.session import campaign_session, end
-from harness.cli.settings import Flags, option
-from harness.configuration.secret_flags import hidden
+from harness.cli.settings import option
+from harness.configuration.setting_text import (
+    read_flags,
+)
 from harness.core.errors import KafkaChaosError, UsageError
+from harness.core.settings.record import RunSettings
 from harness.journals.run_dir import SCHEMA
-from harness.parsers.duration import parse_duration_s
 
 if TYPE_CHECKING:
     from harness.campaigns.nightly.campaign import NightlySettings
     from harness.campaigns.nightly.user_matrix import NightMatrix
+
+_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration", "skip")
 
 
 def nightly(
@@ -101,33 +105,15 @@ def nightly(
     # Without a seed, --resume accepts a campaign with any seed.
     seed = new_seed() if seed is None and not resume else seed
     night: NightlySettings
-    client = hidden("client", client)
-    given = {
-        "kafka": kafka,
-        "kafka_dist": kafka_dist,
-        "kafka_patch": kafka_patch,
-        "workload": workload,
-        "client": client,
-        "duration": duration,
-        "skip": skip,
-    }
-    explicit = explicit_flags(context, given)
+    # The flags above, which typer has also put into the context.
+    del kafka, kafka_dist, kafka_patch, workload, client, duration, skip
+    given, explicit = night_settings(context), explicit_flags(context, _SETTINGS)
     if file is not None:
         night = _campaign_from_file(file, explicit, given, seed)
     elif resume and not explicit and (asked := last_nightly_settings(store)):
         night = _resumed_campaign(asked, seed)
     else:
-        duration_s = None if duration is None else parse_duration_s(duration)
-        night = Night(
-            kafka=kafka,
-            kafka_dist=kafka_dist,
-            kafka_patch=kafka_patch,
-            workload=workload,
-            client=client,
-            duration_s=duration_s,
-            skip=skip,
-            seed=seed,
-        )
+        night = Night(settings=given, seed=seed)
     with campaign_session(
         store=store, resume=resume, master=master, budget=budget, jobs=jobs, shard=shard
     ) as session:
@@ -147,9 +133,14 @@ def nightly(
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def explicit_flags(context: typer.Context, given: Flags) -> list[str]:
+def night_settings(context: typer.Context) -> RunSettings:
+    """Return those of a command's settings that a nightly campaign takes."""
+    return read_flags({name: context.params[name] for name in _SETTINGS})
+
+
+def explicit_flags(context: typer.Context, names: Iterable[str]) -> list[str]:
     """Return the flags set on the command line or in the environment."""
-    sources = {name: context.get_parameter_source(name) for name in given}
+    sources = {name: context.get_parameter_source(name) for name in names}
     return [
         f"--{name.replace('_', '-')}"
         for name, source in sources.items()
@@ -160,12 +151,11 @@ def explicit_flags(context: typer.Context, given: Flags) -> list[str]:
 def _resumed_campaign(asked: Mapping[str, Any], seed: int | None) -> "NightlySettings":
     from harness.campaigns.nightly.campaign import Night
     from harness.campaigns.nightly.user_matrix import NightMatrix
-    from harness.cli.settings import scenario_of
 
     try:
         if "matrix" not in asked:
-            return Night.read(asked, seed)
-        return NightMatrix.read(asked, scenario_of, seed)
+            return Night(settings=read_flags(asked["flags"]), seed=seed)
+        return NightMatrix.read(asked["matrix"], seed)
     except (KeyError, TypeError, ValueError) as error:
         raise UsageError(
             f"The settings of the last nightly campaign cannot be read ({error!r}): pass its file "
@@ -174,15 +164,14 @@ def _resumed_campaign(asked: Mapping[str, Any], seed: int | None) -> "NightlySet
 
 
 def _campaign_from_file(
-    file: Path, explicit: list[str], given: Flags, seed: int | None
+    file: Path, explicit: list[str], given: RunSettings, seed: int | None
 ) -> "NightMatrix":
     """Read a campaign file, which overrides pyproject.toml and conflicts with explicit flags."""
     from harness.cli.night_file import describe_night, read_night
 
     if explicit:
         raise UsageError(f"{file} defines the runs: leave out {', '.join(explicit)}.")
-    below = {name: value for name, value in given.items() if value is not None}
-    night = read_night(file, below=below, seed=seed)
+    night = read_night(file, below=given, seed=seed)
     for line in describe_night(night)[1]:
         console.say(line)
     return night

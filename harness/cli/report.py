@@ -31,7 +31,7 @@ def report(
             help="Write coverage.md instead, for a run or a campaign that had --coverage.",
         ),
     ] = False,
-    kube_context: KubeContext = None,
+    context: KubeContext = None,
 ) -> None:
     """Regenerate report.html, junit.xml and summary.md for a verified run."""
     from verifiers.report import write_report
@@ -50,7 +50,7 @@ def report(
         raise UsageError(f"{path} has no verdict yet: run `kafka-chaos verify {path}` first.")
     run_dir.reject_pruned()
     if bug_report:
-        console.say(f"bug report: {write_bug_report(run_dir, kube_context)}")
+        console.say(f"bug report: {write_bug_report(run_dir, context)}")
     else:
         console.print_lines(write_report(run_dir.path))
 
@@ -83,12 +83,14 @@ def _latest_shrunk(run_dir: RunDir) -> Path | None:
 def _whole_scenario(run_dir: RunDir, kube_context: str | None = None) -> str:
     """Return a scenario file with the steps that the run's plan had."""
     from harness.cli.scenario_file import scenario_text
-    from harness.configuration.overrides import repeated, with_topic
+    from harness.configuration.configure import with_topic
+    from harness.configuration.stored_run import repeated
     from harness.core.scenario import SCENARIOS
     from harness.core.schedule import Script
+    from harness.core.settings.record import settings
     from harness.run.nemesis import plan
 
-    scenario, seed = repeated(run_dir, consent={"kube_context": kube_context})
+    scenario, seed = repeated(run_dir, settings(kube_context=kube_context))
     steps = plan(scenario, seed)
     duration_s = max([scenario.duration_s, *(step.at_s + step.hold_s for step in steps)])
     scripted = replace(scenario, schedule=Script(script=steps), duration_s=duration_s)

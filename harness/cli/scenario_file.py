@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.cli.settings import BY_NAME, flags_of, is_text_setting, setting_name
+from harness.cli.settings import is_text_setting, setting_for
 from harness.cli.single_values import QUOTE_RECORD
 from harness.configuration.app_checklist import case_step
 from harness.configuration.descriptions import (
@@ -21,10 +21,18 @@ from harness.configuration.descriptions import (
 )
 from harness.configuration.field_values import field_values
 from harness.configuration.secret_flags import hidden
+from harness.configuration.setting_text import (
+    write_flags,
+)
+from harness.configuration.upgrade import setting_name
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe
 from harness.core.scenario import Scenario, Step
+from harness.core.settings.record import (
+    SCHEDULE_FIELDS,
+    settings_of,
+)
 from harness.parsers.duration import parse_duration_s
 
 FILL_IN = "FILL_IN"
@@ -52,6 +60,12 @@ STEP_KEYS = tuple(_PARTS)
 _REQUIRED = ("fault", "target", "hold")
 
 
+def scenario_flags(scenario: Scenario) -> dict[str, Any]:
+    """Return a scenario's settings as a scenario file has them, without its schedule."""
+    flags = write_flags(settings_of(scenario).without(*SCHEDULE_FIELDS, "steps"))
+    return {name.replace("_", "-"): value for name, value in flags.items()}
+
+
 def scenario_text(scenario: Scenario, seed: int) -> str:
     """Return a scenario file that repeats an experiment with the same steps.
 
@@ -59,7 +73,7 @@ def scenario_text(scenario: Scenario, seed: int) -> str:
     """
     import yaml
 
-    document = {**flags_of(scenario), "seed": seed, _STEPS: []}
+    document = {**scenario_flags(scenario), "seed": seed}
     document[_STEPS] = [_step_document(step) for step in scenario.schedule.steps(seed, math.inf)]
     text: str = yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
     return text
@@ -153,7 +167,7 @@ def read_scenario_file(path: Path) -> ScenarioFile:
     for name, written in document.items():
         if name == _STEPS:
             continue
-        setting = BY_NAME.get(setting_name(str(name)))
+        setting = setting_for(name)
         is_mapping = isinstance(written, dict) and setting is not None and setting.syntax == "pairs"
         value = as_pairs(written) if is_mapping else written
         entries = value if isinstance(value, list) else [value]

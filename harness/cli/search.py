@@ -1,8 +1,7 @@
 """The `search` command."""
 
-from collections.abc import Callable
 from pathlib import Path
-from typing import Annotated, Any, Literal
+from typing import Annotated, Literal
 
 import typer
 
@@ -16,27 +15,27 @@ from harness.cli.options import (
     Resume,
     ShardName,
     Store,
-    experiments,
     new_seed,
 )
+from harness.cli.run_flags import experiments
 from harness.cli.session import campaign_session, end
-from harness.cli.settings import Flags, option, scenario_of
-from harness.configuration.app_settings import names_app
-from harness.configuration.client_capabilities import without_unsupported
+from harness.cli.settings import option
+from harness.configuration.configure import MakeScenario, with_implied
 from harness.configuration.gaps import gap_lines
-from harness.configuration.stated_contract import source_lines, stated_flags
-from harness.core.app.model import APP_WORKLOAD
+from harness.configuration.stated_contract import source_lines, stated_settings
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings
 from harness.core.support.progress import Say
 from harness.core.workload import WORKLOADS
 
 _ALL = "all"
 
 
-@experiments
+@experiments()
 def search(
-    given: Flags,
+    given: RunSettings,
+    chosen_seed: int | None,
     budget: Annotated[str, option("--budget", help="Time limit, such as 30m or 8h.")] = "30m",
     stop_at_first: Annotated[
         bool,
@@ -80,19 +79,20 @@ def search(
     most runs test that library, with dozens of its clients.
     """
     from harness.campaigns.search.campaign import SCENARIO, Search, run_search
+    from harness.campaigns.search.client_runs import without_unsupported
     from harness.campaigns.search.summary import SearchSummary
     from harness.campaigns.shared.accepted_findings import AcceptedFindings
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
-    from harness.campaigns.shared.resume import NothingToResume, on_default_kafka
+    from harness.campaigns.shared.resume import on_default_kafka
     from harness.cli.known_file import known_findings
     from harness.provision.versions import reject_unknown_versions
     from verifiers.checks.checker import CHECKERS
     from verifiers.oracle.table import rules_for
 
-    flags: dict[str, Any] = {**given, "scenario": given["scenario"] or SCENARIO}
-    if flags["workload"] is None and names_app(flags):
-        flags["workload"] = APP_WORKLOAD
-    seed = new_seed() if given["seed"] is None else given["seed"]
+    given = given.replace(
+        scenario=given.scenario or SCENARIO, workload_name=with_implied(given).workload_name
+    )
+    seed = new_seed() if chosen_seed is None else chosen_seed
     findings = AcceptedFindings() if known is None else known_findings(known)
     wanted = frozenset(word.strip() for word in (stop_at or "").split(",") if word.strip())
     for entry in wanted:
@@ -110,12 +110,10 @@ def search(
         )
 
     def start(session: Session) -> SearchSummary:
-        make = without_unsupported(on_default_kafka(scenario_of, session.default_kafka), given)
-        workloads = _workloads(flags, make, draws=settings == "drawn")
-        first = make({**flags, "workload": workloads[0]} if workloads else flags, None)
+        make = without_unsupported(on_default_kafka(session.default_kafka), given)
+        workloads = _workloads(given, make, draws=settings == "drawn")
+        first = make(given.replace(workload_name=workloads[0]) if workloads else given)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
-        given_flags = {name: value for name, value in flags.items() if name != "seed"}
-        stated = stated_flags(first)
         for line in (
             *source_lines(first, sampled=settings == "drawn"),
             *gap_lines(first, in_campaign=True),
@@ -123,7 +121,8 @@ def search(
             session.progress.say(line)
         campaign = Search(
             make=make,
-            flags=given_flags | stated,
+            settings=given,
+            stated=stated_settings(first),
             kafka=first.cluster.kafka,
             seed=seed,
             draws=settings == "drawn",
@@ -134,14 +133,7 @@ def search(
         )
         if campaign.swarms:
             campaign.failed_checks = _failed_checks(first, session.progress.say)
-        try:
-            return run_search(campaign, session)
-        except NothingToResume:
-            if not stated:
-                raise
-            # Earlier releases stored the search without the stated values, and sampled them.
-            campaign.flags = given_flags
-            return run_search(campaign, session)
+        return run_search(campaign, session)
 
     with campaign_session(
         store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget,
@@ -152,18 +144,18 @@ def search(
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def _workloads(flags: Flags, make: Callable[[Flags, None], Scenario], *, draws: bool) -> list[str]:
+def _workloads(given: RunSettings, make: MakeScenario, *, draws: bool) -> list[str]:
     """Return the workloads that take turns, if any; raise UsageError if none of them can run."""
     from harness.campaigns.search.campaign import chooses_faults
-    from harness.campaigns.search.client_runs import CLIENT_WORKLOADS, names_client
+    from harness.campaigns.search.client_runs import CLIENT_WORKLOADS
 
-    is_of_client = draws and chooses_faults(flags) and names_client(flags)
-    if flags["workload"] != _ALL and (flags["workload"] or not is_of_client):
+    is_of_client = draws and chooses_faults(given) and given.has("client", "client_cmd")
+    if given.workload_name != _ALL and (given.workload_name or not is_of_client):
         return []
     usable, errors = [], []
-    for name in WORKLOADS if flags["workload"] else CLIENT_WORKLOADS:
+    for name in WORKLOADS if given.workload_name else CLIENT_WORKLOADS:
         try:
-            scenario = make({**flags, "workload": name}, None)
+            scenario = make(given.replace(workload_name=name))
         except UsageError as error:
             errors.append(error)
         else:

@@ -73,11 +73,10 @@ def _entry(flag: Any) -> str:  # noqa: ANN401 (click's own)
     meaning, default = (re.sub(r"([<*])", r"\\\1", text) for text in help_and_default(flag))
     name, choices = flag.opts[0], getattr(flag.type, "choices", None)
     value = "" if flag.is_flag else "|".join(map(str, choices or ())) or flag.metavar
-    variable = flag.envvar if isinstance(flag.envvar, str | None) else flag.envvar[0]
     facts = [
         value and f"Value: `{value}`.",
         default and f"Default: {default}.",
-        variable and f"In a file: `{name[2:]}`. In the environment: `{variable}`.",
+        flag.envvar and f"In a file: `{name[2:]}`. In the environment: `{flag.envvar}`.",
     ]
     paragraphs = (f"### `{name}`", meaning, " ".join(filter(None, facts)))
     return "\n\n".join(filter(None, paragraphs)) + "\n"

@@ -5,6 +5,9 @@ import shlex
 from collections.abc import Iterable, Sequence
 
 from harness.app_records.templates import has_id
+from harness.configuration.setting_text import (
+    several_values,
+)
 from harness.core.errors import UsageError
 
 COMMANDS = ("app", "app_feed", "app_dump", "app_setup", "client_cmd", "on_finish")
@@ -20,10 +23,6 @@ _LAUNCHER = re.compile(
     r"(.*/)?(python[\d.]*|java|node|npm|npx|ruby|php|go|dotnet|cargo|uv|poetry|mvn|(ba)?sh|env"
     r"|docker|psql|mysql|sqlite3|curl)"
 )
-
-
-def several_values(name: str) -> UsageError:
-    return UsageError(f"--{name.replace('_', '-')} has several values, but a run takes only one.")
 
 
 def are_words(entries: Sequence[object]) -> bool:

@@ -15,11 +15,17 @@ import typer
 from harness.cli.commands import Command
 from harness.cli.file_kinds import kind_of_file, reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import BY_NAME, as_given, setting_name
-from harness.configuration.overrides import SCHEDULE_FLAGS
+from harness.cli.settings import as_given
+from harness.configuration.setting_text import (
+    BY_FIELD,
+    BY_NAME,
+    read_value,
+)
+from harness.configuration.upgrade import setting_name
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS
+from harness.core.settings.record import SCHEDULE_FIELDS
 from harness.core.support.input_limits import read_limited
 from harness.core.support.user_text import text_of
 from harness.parsers.spellings import registered_spelling
@@ -91,7 +97,8 @@ def scenario_argument(context: typer.Context, value: str | None) -> str | None:
     defaults = dict(context.default_map or {})
     if file.steps is not None:
         # Steps replace the generated schedule that pyproject.toml configures.
-        defaults = {name: value for name, value in defaults.items() if name not in SCHEDULE_FLAGS}
+        replaced = {BY_FIELD[field].name for field in SCHEDULE_FIELDS}
+        defaults = {name: value for name, value in defaults.items() if name not in replaced}
     context.default_map = {**defaults, **settings}
     name = context.default_map.get("scenario")
     return None if name == value else name
@@ -106,7 +113,7 @@ def _setting_validator(context: typer.Context) -> Callable[[str, Any], None]:
         if _flag(key) not in known:
             raise UsageError(f"There is no setting {name}.{nearest(name, known)}")
         if setting := BY_NAME.get(key):
-            setting.check(as_given(value, repeatable=setting.is_repeatable, name=key))
+            read_value(setting, as_given(value, repeatable=setting.is_repeatable, name=key))
 
     return check
 
@@ -146,21 +153,16 @@ def _reject_variables(context: typer.Context) -> None:
     """Reject unknown or inapplicable variables: a typo would silently change the run."""
     given = {name for name, value in os.environ.items() if name.startswith(_PREFIX) and value}
     settings = all_settings(context.find_root().command).values()
-    all_known = {_LOG_LEVEL, *_variables(settings)}
+    all_known = {_LOG_LEVEL, *(each.envvar for each in settings)}
     for variable in sorted(given - all_known):
         hint = nearest(variable, all_known)
         raise UsageError(f"{variable} is set, and there is no such setting.{hint}")
-    rejected = _variables(_run_only(context).values()) & given
+    rejected = {each.envvar for each in _run_only(context).values()} & given
     if rejected:
         raise UsageError(
             f"{', '.join(sorted(rejected))} is set, which `{context.command_path}` cannot honour: "
             "unset it."
         )
-
-
-def _variables(parameters: Iterable[Any]) -> set[str]:
-    names = (parameter.envvar for parameter in parameters)
-    return {name for own in names for name in ([own] if isinstance(own, str) else own)}
 
 
 def _run_only(context: typer.Context) -> dict[str, Any]:

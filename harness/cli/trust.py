@@ -1,14 +1,14 @@
 """Ask before a command executes what is stored in the run folder of another user or machine."""
 
 import sys
-from dataclasses import asdict
 
 import typer
 
 from harness.configuration.consent import needing_consent
-from harness.configuration.descriptions import read_plan
-from harness.configuration.overrides import stored_overrides
+from harness.configuration.descriptions import parse_steps, read_plan
+from harness.configuration.stored_run import stored_settings
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from harness.host.own_runs import is_own_run
 from harness.journals.plan import PLAN
 from harness.journals.run_dir import RunDir
@@ -18,9 +18,9 @@ def require_trust(run_dir: RunDir, *, is_trusted: bool, plan_only: bool = False)
     """Show what needs consent, unless the run is the user's. Raises UsageError without consent."""
     if is_own_run(run_dir):
         return
-    lines = [] if plan_only else needing_consent(asdict(stored_overrides(run_dir)))
+    lines = [] if plan_only else needing_consent(stored_settings(run_dir))
     if (plan := run_dir.path / PLAN).exists():
-        lines += needing_consent({"steps": read_plan(plan).steps})
+        lines += needing_consent(RunSettings(steps=parse_steps(read_plan(plan).steps)))
     if not lines:
         return
     typer.echo(

@@ -5,17 +5,20 @@ from typing import Annotated
 import typer
 
 from harness.cli import console
-from harness.cli.options import DEFAULT_STORE, Store, experiments, new_seed
+from harness.cli.options import DEFAULT_STORE, Store, new_seed
 from harness.cli.process import stoppable
-from harness.cli.settings import Flags, scenario_of
+from harness.cli.run_flags import experiments
+from harness.configuration.configure import configure
 from harness.configuration.stated_contract import source_lines
+from harness.core.settings.record import RunSettings
 
 _SCENARIO = "up"
 
 
-@experiments
+@experiments()
 def up(
-    given: Flags,
+    given: RunSettings,
+    chosen_seed: int | None,
     topic: Annotated[
         str, typer.Option("--topic", help="The topic to create. Fault targets refer to it.")
     ] = "orders",
@@ -36,12 +39,11 @@ def up(
     from harness.run.runner import Runner
     from harness.run.up_run import OpenRun
 
-    asked = any(given[name] is not None for name in ("scenario", "faults", "targets", "patterns"))
-    steps = {} if asked else {"steps": ()}
-    scenario = scenario_of(
-        {**given, **steps, "scenario": given["scenario"] or _SCENARIO}, topic=topic
+    steps = None if given.has("scenario", "faults", "targets", "patterns") else ()
+    scenario = configure(
+        given.replace(scenario=given.scenario or _SCENARIO, steps=steps, topic=topic)
     )
-    seed = new_seed() if given["seed"] is None else given["seed"]
+    seed = new_seed() if chosen_seed is None else chosen_seed
 
     def ready(context: RunContext) -> None:
         bootstrap = context.cluster.bootstrap

@@ -25,7 +25,7 @@ def doctor(
     quick: Annotated[bool, typer.Option("--quick", help="Skip checks that passed before.")] = False,
     kafka: KafkaList = None,
     kubernetes: Kubernetes = None,
-    kube_context: KubeContext = None,
+    context: KubeContext = None,
     agent_image: AgentImage = None,
     agent_namespace: AgentNamespace = None,
     client_config: ClientConfig = None,
@@ -40,7 +40,7 @@ def doctor(
 
     versions = [version.strip() for version in (kafka or "").split(",") if version.strip()]
     spec = _cluster_on_kubernetes(
-        kubernetes=kubernetes, kube_context=kube_context, agent_image=agent_image,
+        kubernetes=kubernetes, kube_context=context, agent_image=agent_image,
         agent_namespace=agent_namespace, client_config=client_config,
     )  # fmt: skip
     if spec is None:
@@ -71,7 +71,7 @@ def clean(
         bool, typer.Option("--all", help="Include runs in progress, except those of other jobs.")
     ] = False,
     kubernetes: Kubernetes = None,
-    kube_context: KubeContext = None,
+    context: KubeContext = None,
     client_config: ClientConfig = None,
 ) -> None:
     """Remove the containers, networks and volumes that runs left behind.
@@ -79,7 +79,7 @@ def clean(
     With --kubernetes, remove a run's topics, agents, cordons and annotations there instead.
     """
     if spec := _cluster_on_kubernetes(
-        kubernetes=kubernetes, kube_context=kube_context, client_config=client_config
+        kubernetes=kubernetes, kube_context=context, client_config=client_config
     ):
         from harness.cluster.kubernetes.cleanup import clean as clean_cluster
 

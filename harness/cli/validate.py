@@ -12,8 +12,9 @@ from harness.app_records.schema import load_schema
 from harness.app_records.templates import is_function
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
-from harness.cli.nightly import explicit_flags
-from harness.cli.options import Json, experiment
+from harness.cli.nightly import explicit_flags, night_settings
+from harness.cli.options import Json
+from harness.cli.run_flags import experiment
 from harness.cli.scenario_file import is_scenario_file
 from harness.cli.sources import ConfiguredCommand
 from harness.cluster.docker.compose_files.nodes import ServiceNode
@@ -37,8 +38,6 @@ if TYPE_CHECKING:
 
 _NIGHT_FILE = "kafka-chaos.night-file"
 """The key of a night file's path in the command context's `meta`."""
-_NIGHTLY_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration", "skip")
-"""The settings that `nightly` takes from pyproject.toml."""
 
 
 class ValidateCommand(ConfiguredCommand):
@@ -65,11 +64,10 @@ class ValidateCommand(ConfiguredCommand):
 def _validate_night(path: Path, context: typer.Context) -> None:
     from harness.cli.night_file import describe_night, read_night
 
-    settings = {name: v for name, v in context.params.items() if name not in ("as_json", "seed")}
+    settings = [name for name in context.params if name not in ("as_json", "seed")]
     if explicit := explicit_flags(context, settings):
         raise UsageError(f"{path} defines the runs: leave out {', '.join(explicit)}.")
-    below = {name: settings[name] for name in _NIGHTLY_SETTINGS if settings[name] is not None}
-    night = read_night(path, below=below, seed=0)
+    night = read_night(path, below=night_settings(context), seed=0)
     count, lines, has_gaps = describe_night(night)
     if not count:
         night.reject()

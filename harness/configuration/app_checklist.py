@@ -9,6 +9,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import CHECKLIST_S, Checklist, Mix
+from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings
 from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.scenarios.app import app as mix_scenario
@@ -28,27 +29,24 @@ def case_step(name: str) -> Step:
 
 
 def choose_plan(
-    scenario: Scenario,
-    workload: Workload,
-    *,
-    has_plan: bool,
-    duration_s: float | None,
-    cluster: Mapping[str, object],
+    scenario: Scenario, workload: Workload, settings: RunSettings
 ) -> tuple[Scenario, Workload]:
     """Return the scenario with the plan that the user's settings select, and its workload.
 
     | settings                           | plan                                          |
     |------------------------------------|-----------------------------------------------|
-    | `has_plan`: --faults, --hold, ...  | the scenario's own                            |
+    | steps, --faults, --hold, ...       | the scenario's own                            |
     | a scenario besides app, checklist  | the scenario's own                            |
     | --app-cases                        | those cases; a duration only limits them      |
     | --duration                         | the checklist, and the mix for the time left  |
     | none of these                      | the checklist                                 |
 
-    `cluster` has the user's settings of the cluster. Raises UsageError for cases beside a plan.
+    Raises UsageError for cases beside a plan.
     """
     app, given = workload_hooks(workload).application, getattr(workload, "app_cases", None)
-    has_plan = has_plan or scenario.name not in (APP_SCENARIO, "checklist")
+    is_other = scenario.name not in (APP_SCENARIO, "checklist")
+    has_plan = is_other or settings.has(*SCHEDULE_FIELDS, "steps")
+    cluster, duration_s = settings.cluster, settings.get("duration_s")
     if given is not None and has_plan:
         raise UsageError(
             "--app-cases replaces the faults of a run: leave out --faults and the other settings "

@@ -19,19 +19,11 @@ from harness.core.schedule import Checklist, Mix, Script, scheduled_faults
 from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 from harness.scenarios.app import APP_FAULTS
-from workloads.app import App
 
-APP_SETTINGS = frozenset(name for flag in App.cli_flags for name in (flag.name, flag.field) if name)
-"""The flags and fields that only the workload `app` has."""
 _LIKE_ADDRESS = re.compile(
     r"(?i)\s*(post\s|[\w+]+:/|(localhost|\d+(\.\d+){3})(?![\w.-])|[\w.-]*:[\d{])"
 )
 """The start of a command that is meant as a URL."""
-
-
-def names_app(settings: Mapping[str, object]) -> bool:
-    """Return whether flags, or the fields of a workload, imply the workload `app`."""
-    return any(settings.get(name) not in (None, (), []) for name in APP_SETTINGS)
 
 
 def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:

@@ -43,7 +43,7 @@ def overridden_defaults(scenario: Scenario, config: Pairs, file: ComposeFile | N
         own = _TOPIC_KEYS.get(key, key.removeprefix("log.").removeprefix("cleaner."))
         values = {topic[own] for topic in topics if own in topic}
         if own not in _OF_CONTRACT and values - {text.strip()}:
-            flag = "--partitions" if own == "partitions" else "--topic-config"
+            flag = "--topic-partitions" if own == "partitions" else "--topic-config"
             warnings.append(
                 f"{key}={text} in {where} does not apply to the run's topics, which set {own} "
                 f"themselves. To change that for the run, use {flag}."

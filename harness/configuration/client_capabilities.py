@@ -5,7 +5,7 @@ library's value, so that the contract is what the producers really use.
 """
 
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import fields, replace
 from functools import cache
 from typing import Any
@@ -17,6 +17,7 @@ from harness.core.clients.producer_settings import KEY_OF_FIELD, ProducerGuarant
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import Section
 from harness.core.version import numbers
 from harness.core.workload import WORKLOADS, Workload, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
@@ -24,8 +25,6 @@ from harness.parsers.client_overrides import FLAG_OF_PRODUCER_KEY, reject_keys_e
 from harness.security.access import Access, has_client_tls
 
 _LOG = logging.getLogger(__name__)
-
-MakeScenario = Callable[[Mapping[str, Any], str | None], Scenario]
 
 _TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
 _JAVA_BATCH_BYTES = 16_384
@@ -41,33 +40,14 @@ class Unsupported(UsageError):
         self.flag = flag
 
 
-def without_unsupported(make: MakeScenario, given: Mapping[str, Any]) -> MakeScenario:
-    """Return `make` for sampled flags: it drops those that the library does not support.
-
-    `given` are the user's flags, which are never dropped.
-    """
-
-    def make_supported(flags: Mapping[str, Any], topic: str | None) -> Scenario:
-        try:
-            return make(flags, topic)
-        except Unsupported as error:
-            name = error.flag.removeprefix("--").replace("-", "_")
-            if flags.get(name) is None or given.get(name) is not None:
-                raise
-            return make_supported({**flags, name: None}, topic)
-
-    return make_supported
-
-
 def contract_for_client(
     contract: Contract,
     client: ClientLibrary | None,
     *,
-    requested: Mapping[str, Any],
+    stated: Section[Contract],
     uses_defaults: bool,
 ) -> Contract:
     """Return the contract with the settings that the library decides, or raise UsageError."""
-    stated = field_values(Contract, requested, owner="The contract")
     is_default_batch = contract.batch_size_bytes == Contract().batch_size_bytes
     if client and client.kind == "java" and is_default_batch and "batch_size_bytes" not in stated:
         contract = replace(contract, batch_size_bytes=_JAVA_BATCH_BYTES)

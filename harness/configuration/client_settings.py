@@ -1,10 +1,8 @@
 """Apply --producer-config and --consumer-config to the other settings of a scenario."""
 
 import logging
-from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any
 
 from harness.configuration.client_capabilities import check_capabilities
 from harness.configuration.field_values import field_values
@@ -13,6 +11,7 @@ from harness.core.clients.producer_settings import KEY_OF_FIELD
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings
 from harness.core.version import numbers
 from harness.core.workload_hooks import workload_hooks
 from harness.parsers.client_overrides import (
@@ -29,38 +28,25 @@ _CONTRACT_FIELDS = {key: name for name, key in KEY_OF_FIELD.items()}
 _FIRST_JAVA_WITH_PEM = (2, 7)
 """KIP-651."""
 
-Fields = dict[str, Any]
 
-
-def with_producer_keys(
-    contract: Mapping[str, Any], workload: Mapping[str, Any]
-) -> tuple[Fields, Fields]:
-    """Return contract and workload overrides, with each key that has a field moved to it."""
-    contract, workload = dict(contract), dict(workload)
-    if "acks" in contract:
-        contract["acks"] = acks_name(contract["acks"])
-    for name in workload.keys() & {"producer_config", "consumer_config", "topic_config"}:
-        workload[name] = _pairs(name, workload[name] or ())
+def with_producer_keys(settings: RunSettings) -> RunSettings:
+    """Move each key of `producer_config` that has a setting of its own to that setting."""
     remaining = []
-    for key, text in parse_overrides("producer", workload.get("producer_config", ())).items():
+    for key, text in parse_overrides("producer", settings.get("producer_config") or ()).items():
         if key not in FLAG_OF_PRODUCER_KEY:
             remaining.append((key, text))
             continue
         owner = f"--producer-config {key}"
-        if key in _CONTRACT_FIELDS:
-            target, name = contract, _CONTRACT_FIELDS[key]
+        if name := _CONTRACT_FIELDS.get(key):
             given = acks_name(text) if key == "acks" else text
             value = field_values(Contract, {name: given}, owner=owner)[name]
-            before = field_values(Contract, {name: contract.get(name)}, owner="The contract")
         else:
             name, value = _workload_field(key, text)
-            target, before = workload, workload
-        if before.get(name) not in (None, value):
+        if settings.get(name) not in (None, value):
             raise UsageError(f"{owner} and {FLAG_OF_PRODUCER_KEY[key]} differ: leave one out.")
-        target[name] = value
-    if "producer_config" in workload:
-        workload["producer_config"] = tuple(remaining)
-    return contract, workload
+        settings = settings.replace(**{name: value})
+    is_given = settings.has("producer_config")
+    return settings.replace(producer_config=tuple(remaining) if is_given else None)
 
 
 def acks_name(value: object) -> object:
@@ -74,14 +60,6 @@ def _workload_field(key: str, text: str) -> tuple[str, object]:
     if not text.isdecimal() or len(text) > 9:
         raise UsageError(f"--producer-config {key} must be a number of milliseconds, not {text!r}.")
     return "timeout_s", int(text) / 1000
-
-
-def _pairs(name: str, given: Any) -> Pairs:  # noqa: ANN401 (a caller's value)
-    try:
-        pairs = given.items() if isinstance(given, Mapping) else given
-        return tuple((str(key), str(value)) for key, value in pairs)
-    except (TypeError, ValueError):
-        raise UsageError(f"{name} must map each key to a value.") from None
 
 
 def check_client_settings(scenario: Scenario) -> None:

@@ -10,6 +10,7 @@ from harness.core.builds.distribution import read_distribution
 from harness.core.builds.patch import read_patch
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import settings_in
 from harness.core.version import numbers
 from harness.security.client_properties import read_client_properties
 
@@ -17,13 +18,11 @@ _FIXED_BY_USER_CLUSTER = (
     "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
     "sasl", "racks", "log_dirs", "disk_mib", "port",
 )  # fmt: skip
-_FLAGS = {"config": "broker-config", "features": "feature"}
-"""The flags whose names differ from their fields."""
 _UNKNOWN = "unknown"
 
 
 def choose_cluster(
-    spec: ClusterSpec, changes: dict[str, Any]
+    spec: ClusterSpec, changes: Mapping[str, Any]
 ) -> tuple[ClusterSpec, ComposeFile | None]:
     compose, bootstrap = changes.get("compose"), changes.get("bootstrap")
     label = changes.get("kafka", _UNKNOWN)
@@ -75,8 +74,7 @@ def choose_cluster(
 
 def _given_flags(fields: Sequence[str], changes: Mapping[str, Any]) -> str:
     """Return the flags of those fields that the user has set, as text for an error message."""
-    given = (name for name in fields if name in changes)
-    return ", ".join("--" + _FLAGS.get(name, name.replace("_", "-")) for name in given)
+    return ", ".join(settings_in(ClusterSpec)[name].flag for name in fields if name in changes)
 
 
 def _kubernetes_cluster(changes: Mapping[str, Any]) -> ClusterSpec:

@@ -4,12 +4,12 @@ They execute commands or code, read the user's files, or name systems outside th
 """
 
 import json
-from collections.abc import Iterator, Mapping
-from typing import Any, Literal, get_origin, get_type_hints
+from collections.abc import Iterator
+from typing import Literal, get_origin, get_type_hints
 
-from harness.configuration.descriptions import means_none, parse_fault, split_calls
 from harness.core.builds.upgrade_paths import is_release
 from harness.core.fault import describe
+from harness.core.settings.record import RunSettings
 
 _PREFIXES = (
     "app", "compose", "bootstrap", "kube", "allow_", "agent_image", "image", "client_c",
@@ -18,23 +18,23 @@ _PREFIXES = (
 _OF_FAULTS = ("breaks", "heals", "sees", "patch", "file", "definition")
 
 
-def needing_consent(settings: Mapping[str, Any]) -> list[str]:
-    """Return a printable line for each such setting among flags, or the fields of `Overrides`."""
+def needing_consent(settings: RunSettings) -> list[str]:
+    """Return a printable line for each such setting."""
     # JSON escapes the control characters with which a value could hide its text in a terminal.
     return [json.dumps(dict([each]), default=str)[1:-1] for each in _found(settings)]
 
 
-def _found(settings: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
-    for name, value in settings.items():
-        if not value:
-            continue
-        if name in ("faults", "dense_faults", "fault"):
-            yield from _in_faults([value] if name == "fault" else value)
-        elif name in ("cluster", "workload", "steps"):
-            for part in value if isinstance(value, list | tuple) else [value]:
-                yield from _found(part) if isinstance(part, Mapping) else ()
-        elif _is_unsafe(name, value):
-            yield name, value
+def _found(settings: RunSettings) -> Iterator[tuple[str, object]]:
+    clients = settings.only("client", "client_cmd").given()
+    for values in (settings.cluster, settings.workload, settings.program, clients):
+        yield from (each for each in values.items() if each[1] and _is_unsafe(*each))
+    of_mix = (*settings.faults.get("faults", ()), *settings.faults.get("dense_faults", ()))
+    for fault in (*of_mix, *(step.fault for step in settings.steps or ())):
+        described, types = describe(fault), get_type_hints(type(fault))
+        for name, value in described["parameters"].items():
+            is_choice = get_origin(types.get(name)) is Literal
+            if value and not is_choice and (name in _OF_FAULTS or _is_unsafe(name, value)):
+                yield f"{described['name']}.{name}", value
 
 
 def _is_unsafe(name: str, value: object) -> bool:
@@ -45,14 +45,3 @@ def _is_unsafe(name: str, value: object) -> bool:
         return not is_release(str(value))
     is_number = isinstance(value, int | float) and not isinstance(value, bool)
     return name.startswith(_PREFIXES) and not is_number
-
-
-def _in_faults(given: Any) -> Iterator[tuple[str, object]]:  # noqa: ANN401 (text or JSON)
-    calls = split_calls(given) if isinstance(given, str) else given
-    # Parsing resolves every spelling of a fault and of its parameters.
-    for fault in () if means_none(calls) else map(parse_fault, calls):
-        described, types = describe(fault), get_type_hints(type(fault))
-        for name, value in described["parameters"].items():
-            is_choice = get_origin(types.get(name)) is Literal
-            if value and not is_choice and (name in _OF_FAULTS or _is_unsafe(name, value)):
-                yield f"{described['name']}.{name}", value

@@ -22,6 +22,8 @@ from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import PATTERNS, Pattern
 from harness.core.scenario import After, Step
 from harness.core.secrets.commands import hide_passwords
+from harness.core.settings.declaration import Setting
+from harness.core.settings.record import RUN_TOPIC
 from harness.core.support.input_limits import (
     MAX_DURATION_S,
     MAX_NESTING,
@@ -75,12 +77,23 @@ def hide_fault_passwords(text: str) -> str:
     return _CALL.sub(in_call, text) if len(text) <= MAX_VALUE_CHARS else text
 
 
-def means_none(calls: Sequence[object] | None) -> bool:
-    """Return whether a list of faults is the word `none`. Raises UsageError if it has more."""
-    nones = [call for call in calls or () if isinstance(call, str) and call.lower() == "none"]
-    if nones and len(nones) < len(calls or ()):
+def parse_calls(setting: Setting, calls: Sequence[str | Mapping[str, Any]]) -> tuple[Any, ...]:
+    """Parse a setting's faults, targets or patterns. The word `none` stands for no faults."""
+    if setting.syntax == "targets":
+        return tuple(parse_target(each, topic=RUN_TOPIC) for each in calls)
+    if setting.syntax == "patterns":
+        return tuple(map(parse_pattern, calls))
+    others = [each for each in calls if not (isinstance(each, str) and each.lower() == "none")]
+    if 0 < len(others) < len(calls):
         raise UsageError("`none` cannot be combined with a fault: leave one of them out.")
-    return bool(nones)
+    if not calls and setting.name == "faults":
+        raise UsageError("A mix needs at least one fault and one target.")
+    return tuple(map(parse_fault, others))
+
+
+def parse_steps(given: Sequence[Mapping[str, Any]] | None) -> tuple[Step, ...] | None:
+    """Parse the steps of a run's settings, if it has any."""
+    return None if given is None else tuple(parse_step(step, topic=RUN_TOPIC) for step in given)
 
 
 def parse_fault(given: str | Mapping[str, Any]) -> Fault:

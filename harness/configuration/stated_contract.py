@@ -7,13 +7,12 @@ contract's own setting, --topic-config, --broker-config or the Compose file, and
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from harness.cluster.docker.compose_files.read import ComposeFile
-from harness.configuration.field_values import field_values
 from harness.core.contract import Contract, ContractSource
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings, Section
 from harness.parsers.client_overrides import Pairs
 from harness.parsers.spellings import parse_switch
 
@@ -100,7 +99,7 @@ def _statements(
 
 def resolve_contract(
     scenario: Scenario,
-    requested: Mapping[str, Any],
+    requested: Section[Contract],
     *,
     of_topic: Sequence[Statement],
     of_brokers: Sequence[Statement],
@@ -112,10 +111,9 @@ def resolve_contract(
     A value that was requested for the contract or the topic is never changed. The others are
     fitted to it and to the number of brokers. Raises UsageError if that is impossible.
     """
-    values = field_values(Contract, requested, owner="The contract")
-    fixed = {*values, *(each.field for each in of_topic)}
+    fixed = {*requested, *(each.field for each in of_topic)}
     sources = {
-        field: _source(scenario, field, values.get(field), of_topic, of_brokers)
+        field: _source(scenario, field, requested.get(field), of_topic, of_brokers)
         for field in _LABELS
     }
     replication, min_isr = sources["replication_factor"], sources["min_isr"]
@@ -131,7 +129,7 @@ def resolve_contract(
     if "min_isr" not in fixed and may_lower and min_isr.value > replication.value > 0:
         min_isr = _fitted(min_isr, replication.value, "to the replication factor")
     sources |= {"replication_factor": replication, "min_isr": min_isr}
-    values |= {field: source.value for field, source in sources.items()}
+    values = requested | {field: source.value for field, source in sources.items()}
     return replace(scenario.contract, **values), tuple(sources.values())
 
 
@@ -189,7 +187,7 @@ def source_lines(scenario: Scenario, *, sampled: bool = False) -> list[str]:
     sources = scenario.contract_sources
     if not (scenario.cluster.has_compose_brokers or any(each.is_stated for each in sources)):
         return []
-    kept = stated_flags(scenario)
+    kept = stated_settings(scenario).contract
     return [
         f"{_LABELS[each.field]}: sampled for each run"
         if sampled and each.kind != "setting" and each.field not in kept
@@ -198,11 +196,12 @@ def source_lines(scenario: Scenario, *, sampled: bool = False) -> list[str]:
     ]
 
 
-def stated_flags(scenario: Scenario) -> dict[str, int | str]:
-    """Return, as flags, the values that the user's cluster decides and a campaign must not vary."""
-    return {
-        each.field: _text(each.value) if isinstance(each.value, bool) else each.value
+def stated_settings(scenario: Scenario) -> RunSettings:
+    """Return the values that the user's cluster decides, and that a campaign must not vary."""
+    values = {
+        each.field: each.value
         for each in scenario.contract_sources
         if each.kind == "stated"
         or (each.kind == "fitted" and (each.is_stated or each.field == "replication_factor"))
     }
+    return RunSettings(contract=Section(values))

@@ -1,45 +1,68 @@
-"""Give the repetition of a run the steps that it had, and the behaviour of its release."""
+"""Repeat a stored run: its settings, and the steps that it had."""
 
 import logging
 from collections.abc import Mapping
-from dataclasses import MISSING, fields, replace
-from pathlib import Path
+from dataclasses import replace
 from typing import Any
 
+from harness.configuration.app_checklist import APP_SCENARIO
+from harness.configuration.configure import build_scenario
 from harness.configuration.descriptions import parse_step, read_plan
+from harness.configuration.setting_fields import read_document
+from harness.configuration.skip import skipped_names
+from harness.configuration.upgrade import upgrade_run
 from harness.core.errors import UsageError
-from harness.core.fault import FAULTS
-from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist, Mix, explicit_steps, schedule_of
-from harness.core.version import numbers
-from harness.core.workload import WORKLOADS
+from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings
 from harness.journals.plan import PLAN
-from harness.journals.run_info import RunInfo
+from harness.journals.run_dir import RunDir
+from harness.journals.run_info import RunInfo, salvage_info
 
 _LOG = logging.getLogger(__name__)
 
-
-def released_settings(run: RunInfo) -> dict[str, Any]:
-    """Return a run's settings, with the values that its release had for those it did not store."""
-    settings: dict[str, Any] = _with_released_faults(run.settings or {}, run)
-    name, workload = settings.get("workload_name"), settings.get("workload")
-    if isinstance(name, str) and name in WORKLOADS and isinstance(workload, Mapping):
-        if name == "compacted" and "hot_keys" in workload:
-            workload = {"tombstones_s": 2.0, **workload}
-        # The default of a new field keeps the earlier behaviour, but a scenario may choose another.
-        kind: Any = WORKLOADS[name]
-        defaults = {each.name: each.default for each in fields(kind) if each.default is not MISSING}
-        settings["workload"] = {**defaults, **workload}
-    return {**settings, "calm_share": settings.get("calm_share") or 0.0}
+CONSENT_FIELDS = ("kube_context", "allow_other_topics")
 
 
-def with_stored_steps(scenario: Scenario, run: RunInfo, folder: Path) -> Scenario:
+def stored_settings(run_dir: RunDir) -> RunSettings:
+    """Return the settings of a stored run. Raises UsageError for the run of a claim."""
+    run, _ = salvage_info(run_dir.meta())
+    if run.claim is not None:
+        raise UsageError(f"{run_dir.path} is the run of a claim: repeat it with `{run.command}`.")
+    if not run.scenario or run.seed is None or run.settings is None:
+        raise UsageError(
+            f"{run_dir.path} does not hold the settings of its run, so it cannot be repeated: give "
+            "the flags of the run instead."
+        )
+    return read_document(upgrade_run(run)[0])
+
+
+def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenario, int]:
+    """Return the scenario and seed of a stored run, without executing any of its commands.
+
+    The scenario has the steps of the run's plan. Of the `given` settings, `app_cases` replaces
+    these, and `skip` adds to the run's. `CONSENT_FIELDS` are never taken from the folder.
+    """
+    settings, (run, _) = stored_settings(run_dir), salvage_info(run_dir.meta())
+    assert run.seed is not None  # noqa: S101 (checked with the settings)
+    given = given or RunSettings()
+    settings = settings.without(*CONSENT_FIELDS)
+    if settings.has("kubernetes"):
+        settings |= given.only(*CONSENT_FIELDS)
+    settings = settings.replace(skip=skipped_names(settings.get("skip"), given.get("skip")))
+    if given.has("app_cases"):
+        unplanned = settings.without(*SCHEDULE_FIELDS, "steps", "duration_s")
+        cases = given.only("app_cases").replace(scenario=APP_SCENARIO)
+        return build_scenario(unplanned | cases), run.seed
+    return _with_stored_steps(build_scenario(settings), run, run_dir), run.seed
+
+
+def _with_stored_steps(scenario: Scenario, run: RunInfo, run_dir: RunDir) -> Scenario:
     """Return the scenario with the steps of a run's plan. Raises UsageError if that is damaged.
 
     A mix stays a mix, because its other faults also decide how the cluster is set up.
     """
-    path, schedule = folder / PLAN, scenario.schedule
+    path, schedule = run_dir.path / PLAN, scenario.schedule
     if not path.exists():
         if explicit_steps(schedule) is None:
             _LOG.warning("%s is missing, so the steps are sampled again and may differ.", path)
@@ -48,7 +71,7 @@ def with_stored_steps(scenario: Scenario, run: RunInfo, folder: Path) -> Scenari
     if (plan.scenario, plan.seed) != (run.scenario, run.seed):
         raise UsageError(f"{path} is the plan of another run: use it with --plan, or restore it.")
     try:
-        steps = tuple(_step(_with_released_faults(step, run)) for step in plan.steps)
+        steps = tuple(map(_step, upgrade_run(run, plan.steps)[1]))
     except UsageError as error:
         raise UsageError(f"{path} cannot be repeated. {error}") from error
     if isinstance(schedule, Mix):
@@ -71,27 +94,3 @@ def _step(stored: Mapping[str, Any]) -> Step:
         if isinstance(value, int) and isinstance(getattr(fault, name), float)
     }
     return replace(step, fault=replace(fault, **whole)) if whole else step
-
-
-def _with_released_faults(part: Any, run: RunInfo) -> Any:  # noqa: ANN401 (JSON)
-    """Return a copy of stored JSON in which each fault has the effect that it had in the run."""
-    if isinstance(part, list | tuple):
-        return [_with_released_faults(each, run) for each in part]
-    if not isinstance(part, Mapping):
-        return part
-    name, parameters = part.get("name"), part.get("parameters")
-    is_fault = isinstance(name, str) and name in FAULTS and isinstance(parameters, Mapping)
-    if is_fault and _is_before_1_2(run):
-        earlier = fault_hooks(FAULTS[part["name"]]).defaults_before_1_2
-        given = part["parameters"]
-        part = {**part, "parameters": {**given, **{k: given.get(k) or earlier[k] for k in earlier}}}
-    return {key: _with_released_faults(value, run) for key, value in part.items()}
-
-
-def _is_before_1_2(run: RunInfo) -> bool:
-    # An editable installation records the version at which it was installed. The settings of a
-    # built-in cluster are more reliable: release 1.2.0 added `coverage`.
-    cluster = (run.settings or {}).get("cluster")
-    if isinstance(cluster, Mapping) and "brokers" in cluster:
-        return "coverage" not in cluster
-    return () < numbers(run.versions.get("kafka-chaos") or "") < (1, 2)

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 
 Acks = Literal["0", "1", "all"]
@@ -20,9 +21,6 @@ class Contract:
     The fields are Kafka's settings of the same or a similar name.
 
     Attributes:
-        min_isr: the topic's `min.insync.replicas`.
-        idempotence: None means on, unless acks is not all, retries is 0, or more than 5 requests
-            may be in flight.
         retries: None means the client's default, which is practically unlimited. librdkafka retries
             after NOT_LEADER_OR_FOLLOWER even with 0.
         max_in_flight: `max.in.flight.requests.per.connection`.
@@ -30,20 +28,45 @@ class Contract:
             idempotent producer can write duplicates (docs/results/findings.md).
         request_timeout_ms: None means a quarter of the delivery timeout and at most 5 s, so that a
             record is tried at several leaders before it fails.
-        unclean_election: the topic's `unclean.leader.election.enable`.
     """
 
-    acks: Acks = "all"
-    min_isr: int = 2
-    replication_factor: int = 3
-    idempotence: bool | None = None
-    retries: int | None = None
-    max_in_flight: int = 5
-    linger_ms: float = 5.0
-    batch_size_bytes: int = 1_000_000
-    delivery_timeout_ms: int = 120_000
-    request_timeout_ms: int | None = None
-    unclean_election: bool = False
+    acks: Acks = setting(
+        "all", "Acknowledgements that producers wait for: none, the leader's, or the full ISR's."
+    )
+    min_isr: int = setting(
+        2, "The topic's min.insync.replicas. Default: that of your brokers, or 2."
+    )
+    replication_factor: int = setting(
+        3,
+        "Number of replicas per partition. Default: your brokers' default.replication.factor, or "
+        "3.",
+    )
+    idempotence: bool | None = setting(
+        None,
+        "The producers' enable.idempotence. Default: on, unless acks is not all, retries is 0 or "
+        "--max-in-flight is above 5.",
+    )
+    retries: int | None = setting(None, "The producers' retries. Default: not set (unlimited).")
+    max_in_flight: int = setting(5, "Maximum in-flight produce requests per connection.")
+    linger_ms: float = setting(5.0, "Milliseconds that a producer waits to fill a batch.")
+    batch_size_bytes: int = setting(
+        1_000_000,
+        "Maximum batch size in bytes. Default: 1000000, or 16384 with the Java client.",
+        name="batch_size",
+    )
+    delivery_timeout_ms: int = setting(
+        120_000, "The producers' delivery.timeout.ms, such as 20s or 2m.", name="delivery_timeout"
+    )
+    request_timeout_ms: int | None = setting(
+        None,
+        "The producers' request.timeout.ms, such as 3s. Default: a quarter of the delivery "
+        "timeout, at most 5s.",
+        name="request_timeout",
+    )
+    unclean_election: bool = setting(
+        False,
+        "Allow a replica outside the ISR to become leader. Default: as on your brokers, or off.",
+    )
 
     def __post_init__(self) -> None:
         """Raise UsageError for settings that Kafka would reject later or silently change."""

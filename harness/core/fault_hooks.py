@@ -1,8 +1,7 @@
 """The optional members of a fault."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from random import Random
-from types import MappingProxyType
 
 from harness.core.cluster import Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
@@ -78,9 +77,6 @@ class FaultHooks:
 
     api: str | None = None
     """The name of the Kafka API that it hits. A search spreads its runs over these."""
-
-    defaults_before_1_2: Mapping[str, object] = MappingProxyType({})
-    """What a parameter of 0 meant before release 1.2.0. A run from that time is repeated so."""
 
     point: str | None = None
     """The name of the failpoint that it arms. A search spreads its runs over these too."""

@@ -2,9 +2,9 @@
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import MISSING, dataclass, field
 from random import Random
-from typing import Protocol
+from typing import Any, Protocol
 
 from harness.core.app.case import Case
 from harness.core.clients.library import ClientLibrary
@@ -14,6 +14,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.event import Event
 from harness.core.fault import Fault, Lane, Target, brief, describe, fault_traits, lane_of, phrase
+from harness.core.settings.declaration import setting
 from harness.core.support.input_limits import DAY_S, MAX_RUN_S
 from harness.core.support.registry import Registry
 from harness.core.workload import Grouped, Move, Workload
@@ -90,6 +91,28 @@ class Step:
         return when, fault, target, f"{self.hold_s:g} s"
 
 
+def step_json(step: Step) -> dict[str, Any]:
+    """Return a step as stored in plan.json, without its id."""
+    after = step.after
+    waits = after and {
+        "after": {
+            "event": describe(after.event),
+            "delay_s": after.delay_s,
+            "within_s": after.within_s,
+        }
+    }
+    return {
+        "at_s": float(step.at_s),
+        "hold_s": float(step.hold_s),
+        "fault": describe(step.fault),
+        "target": describe(step.target),
+        **(waits or {}),
+        **({"pattern": step.pattern} if step.pattern else {}),
+        **({"dense": True} if step.dense else {}),
+        **({"case": step.case.name} if step.case else {}),
+    }
+
+
 def check_dense(fault: Fault) -> None:
     """Raise UsageError unless a fault can be active together with any other."""
     if not fault_traits(fault).hits_requests:
@@ -111,13 +134,9 @@ class Scenario:
     """An experiment: a cluster, a contract, a workload and a schedule of faults.
 
     Attributes:
-        max_at_once: the maximum number of faults that are active at the same time.
         provokes: the anomalies that the faults must cause under a contract. If there are any, the
             run is a control, and is UNKNOWN unless they are found.
         full_isr_within_s: the time allowed from the heal until every ISR is full again.
-        available_within_s: the time that a partition may acknowledge no send while enough brokers
-            are healthy. None disables the check.
-        lease_margin_s: how long after a fault's planned end the agent heals it on its own.
         keeps_within_contract: make faults that destroy data spare as many replicas as the contract
             needs, so that any loss is Kafka's.
         keeps_going: restart a broker that exits unexpectedly, skip a step that has no eligible
@@ -126,8 +145,6 @@ class Scenario:
             run then continues to its checks, which report the state that the wait ended in.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
-        skip: the checkers and the cases of the checklist that the run does not need in order to be
-            VALID. Such a case is not tried. Such a checker still reports what it can find.
         contract_sources: where replication, minimum ISR and unclean election came from, if the
             scenario was configured by name. Ignored by `==`.
     """
@@ -137,18 +154,34 @@ class Scenario:
     contract: Contract
     workload: Workload
     schedule: Schedule
-    duration_s: float
-    max_at_once: int = 1
+    duration_s: float = setting(
+        MISSING,
+        "How long to inject faults, such as 30s, 5m or 8h. With --app, the checklist comes first.",
+    )
+    max_at_once: int = setting(1, "Maximum number of faults active at the same time.")
     provokes: Callable[[Contract], frozenset[str]] = field(default=lambda _: frozenset())
     full_isr_within_s: float = 120.0
-    available_within_s: float | None = None
-    lease_margin_s: float = LEASE_MARGIN_S
+    available_within_s: float | None = setting(
+        None,
+        "Maximum time that a partition may acknowledge no writes while enough brokers are up, "
+        "such as 30s. Default: not set (unlimited).",
+    )
+    lease_margin_s: float = setting(
+        LEASE_MARGIN_S,
+        "The fault agent heals a fault itself this long after its planned end.",
+    )
     keeps_within_contract: bool = False
     broker_config: Callable[[ClusterSpec], Mapping[str, str]] = field(default=lambda _: {})
     client: ClientLibrary | None = None
     keeps_going: bool = False
     wait_limit_s: float = math.inf
-    skip: tuple[str, ...] = ()
+    skip: tuple[str, ...] = setting(
+        (),
+        "Checkers and cases that the run does not need in order to be VALID. Such a case is not "
+        "tried. Such a checker may lack its evidence, but what it finds still counts.",
+        "NAME,…",
+        syntax="list",
+    )
     contract_sources: tuple[ContractSource, ...] = field(default=(), compare=False, repr=False)
 
     def __post_init__(self) -> None:

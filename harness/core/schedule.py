@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import MISSING, dataclass, fields, is_dataclass, replace
 from itertools import count, takewhile
 from random import Random
 from typing import Any
@@ -21,6 +21,7 @@ from harness.core.fault import (
 from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
 from harness.core.scenario import Scenario, Schedule, Step, check_dense
+from harness.core.settings.declaration import setting
 from harness.core.support.input_limits import MAX_STEPS
 from harness.core.support.rotation import cycled
 
@@ -120,7 +121,6 @@ class Mix:
         around_clients: also use the timeouts of the workload's clients. They are longer, so fewer
             faults fit in a run.
         hold_s: a (minimum, maximum) hold time that replaces sampling around timeouts.
-        gap_s: the minimum quiet time before each pattern.
         unclean_election: whether unclean elections are allowed; a run sets it from its contract.
         dense_faults: request faults that follow each other every 3 s throughout the run, beside
             the other faults.
@@ -133,16 +133,46 @@ class Mix:
         stored_steps: those of an earlier run, which are repeated whatever the seed and duration.
     """
 
-    faults: tuple[Fault, ...]
-    targets: tuple[Target, ...]
-    patterns: tuple[Pattern, ...] = (Alone(),)
+    faults: tuple[Fault, ...] = setting(
+        MISSING,
+        "Faults to choose from, with optional parameters: "
+        "broker_kill,partition(listener=replication), or none. See `list faults`.",
+        "FAULT,…",
+        syntax="faults",
+    )
+    targets: tuple[Target, ...] = setting(
+        MISSING,
+        "Brokers that faults may hit: leader_of,isr_down_to(1),id(3). Targets use the run's topic "
+        "by default. See `list targets`.",
+        "TARGET,…",
+        syntax="targets",
+    )
+    patterns: tuple[Pattern, ...] = setting(
+        (Alone(),),
+        "How faults are combined: alone,successor,returned. See `list patterns`.",
+        "PATTERN,…",
+        syntax="patterns",
+    )
     limits_s: tuple[float, ...] = (9.0,)
     client_limits_s: tuple[float, ...] = ()
     around_clients: bool = False
-    hold_s: tuple[float, float] | None = None
-    gap_s: float = 3.0
+    hold_s: tuple[float, float] | None = setting(
+        None,
+        "Range of fault durations, such as 2s-20s. Default: around the cluster's failure "
+        "detection timeouts.",
+        syntax="durations",
+    )
+    gap_s: float = setting(
+        3.0, "Minimum quiet time between fault patterns. Default: 3s, or 2s in a search."
+    )
     unclean_election: bool = True
-    dense_faults: tuple[Fault, ...] = ()
+    dense_faults: tuple[Fault, ...] = setting(
+        (),
+        "Request faults to inject every 3 s, beside the other faults: "
+        "response_drop(api=Produce),connection_reset.",
+        "FAULT,…",
+        syntax="faults",
+    )
     calm_share: float = 0.0
     prefers_short_holds: bool = False
     stored_steps: tuple[Step, ...] | None = None

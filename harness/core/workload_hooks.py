@@ -9,9 +9,9 @@ from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.kafka.membership import Membership
+from harness.core.settings.samples import Sample
 from harness.core.support.hooks import hooks_of
 from harness.core.workload import Workload
-from harness.core.workload_settings import Flag, Sample
 
 
 class _CheckTopic(Protocol):
@@ -24,7 +24,6 @@ class WorkloadHooks:
     The protocols in `harness.core.workload` describe groups, transactions and time limits.
     """
 
-    cli_flags: Sequence[Flag] = ()
     search_samples: Sequence[Sample] = ()
 
     search_apis: Sequence[str] = ()

@@ -18,7 +18,7 @@ from harness.core.event import Awaited, Event
 from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase, target_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT, has_missed
-from harness.core.scenario import Scenario, Step
+from harness.core.scenario import Scenario, Step, step_json
 from harness.core.schedule import map_fields
 from harness.core.wait import pause, wait_until
 from harness.core.workload import transactional_ids_of
@@ -92,28 +92,6 @@ def plan_json(scenario: Scenario, seed: int) -> str:
         moves=scenario.moves(seed) or None,
     )
     return canonical_json(as_json(document))
-
-
-def step_json(step: Step) -> dict[str, Any]:
-    """Return a step as stored in plan.json, without its id."""
-    after = step.after
-    waits = after and {
-        "after": {
-            "event": describe(after.event),
-            "delay_s": after.delay_s,
-            "within_s": after.within_s,
-        }
-    }
-    return {
-        "at_s": float(step.at_s),
-        "hold_s": float(step.hold_s),
-        "fault": describe(step.fault),
-        "target": describe(step.target),
-        **(waits or {}),
-        **({"pattern": step.pattern} if step.pattern else {}),
-        **({"dense": True} if step.dense else {}),
-        **({"case": step.case.name} if step.case else {}),
-    }
 
 
 def never_heard(event: Event) -> Awaited:

@@ -7,7 +7,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -18,12 +18,13 @@ from harness.core.clients.producer_settings import require_settings
 from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.needs import cluster_to_start, doctor_checks
-from harness.core.deployment.spec import KUBERNETES_FIELDS, ClusterSpec
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.fault import brief, describe
+from harness.core.fault import brief
 from harness.core.scenario import Scenario, Step
-from harness.core.schedule import Mix, explicit_steps, longest_outage_s
+from harness.core.schedule import Mix, longest_outage_s
 from harness.core.secrets.commands import require_passwords
+from harness.core.settings.record import settings_of
 from harness.core.wait import occurs, wait_until
 from harness.core.workload import (
     WORKLOADS,
@@ -44,7 +45,7 @@ from harness.run.cluster_watch import ClusterWatch
 from harness.run.context import RunContext
 from harness.run.group_watch import GroupWatch
 from harness.run.injector import Injector
-from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, step_json, with_run_ids
+from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, with_run_ids
 from harness.run.old_epochs import use_up_epochs
 from harness.run.operation_hosting import host_operations
 from harness.run.preparation import prepare_faults
@@ -80,48 +81,6 @@ _CATCH_UP_S = 300.0
 """Timeout for a consumer group to process the remaining records."""
 _OVERRUN = 1.1
 """In a run with a deadline, no pattern begins after this multiple of its duration."""
-
-
-def settings_of(scenario: Scenario) -> dict[str, Any]:
-    """Return a scenario's settings as JSON, with the names and values of `Overrides`."""
-    schedule, cluster = scenario.schedule, scenario.cluster
-    steps = explicit_steps(schedule)
-    mix = schedule if isinstance(schedule, Mix) else None
-    return {
-        "cluster": _cluster_settings(cluster),
-        "contract": asdict(scenario.contract),
-        "workload_name": WORKLOADS.name_of(scenario.workload),
-        "workload": asdict(scenario.workload),  # type: ignore[call-overload]  # a dataclass
-        "faults": mix and [describe(fault) for fault in mix.faults],
-        **(
-            {"dense_faults": [describe(fault) for fault in mix.dense_faults]}
-            if mix and mix.dense_faults
-            else {}
-        ),
-        **({"calm_share": mix.calm_share} if mix and mix.calm_share else {}),
-        "targets": mix and [describe(target) for target in mix.targets],
-        "patterns": mix and [describe(pattern) for pattern in mix.patterns],
-        "hold_s": mix and mix.hold_s,
-        "gap_s": mix and mix.gap_s,
-        "steps": None if steps is None else [step_json(step) for step in steps],
-        "duration_s": scenario.duration_s,
-        "max_at_once": scenario.max_at_once,
-        "available_within_s": scenario.available_within_s,
-        "lease_margin_s": scenario.lease_margin_s,
-        "client": _library_name(scenario.client),
-        **({"skip": list(scenario.skip)} if scenario.skip else {}),
-    }
-
-
-def _cluster_settings(cluster: ClusterSpec) -> dict[str, Any]:
-    if cluster.is_ours:
-        return asdict(cluster)
-    # A custom cluster determines the other settings itself.
-    compose = ("compose", "compose_cluster", "compose_services", "compose_egress")
-    own: tuple[str, ...] = compose if cluster.compose else ("bootstrap", "kafka")
-    own = KUBERNETES_FIELDS if cluster.kubernetes else own
-    names = (*own, "client_config")
-    return {name: getattr(cluster, name) for name in names}
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,13 +152,13 @@ class ScenarioRun:
         return {
             "scenario": self.scenario.name,
             "workload": WORKLOADS.name_of(self.scenario.workload),
-            "client": _library_name(self.client),
+            "client": None if self.client is None else str(self.client),
             "provokes": sorted(self.scenario.provokes(self.contract)),
             "duration_s": self.scenario.duration_s,
             "available_within_s": self.scenario.available_within_s,
             "skip": list(self.scenario.skip),
             "clients": [client.described() for client in clients],
-            "settings": settings_of(self.scenario),
+            "settings": settings_of(self.scenario).document(),
             **({"group": workload.described()} if isinstance(workload, Grouped) else {}),
         }
 
@@ -410,10 +369,6 @@ def _planned_faults(steps: Sequence[Step]) -> str:
 
 def _has_only_operations(steps: Sequence[Step]) -> bool:
     return all(step.lane == "operations" for step in steps if not step.case)
-
-
-def _library_name(client: ClientLibrary | None) -> str | None:
-    return None if client is None else str(client)
 
 
 def _await_working(context: RunContext) -> bool:

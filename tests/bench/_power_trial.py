@@ -19,7 +19,6 @@ from typing import Any
 
 from harness.cli.console import say
 from harness.cli.process import INTERRUPTED
-from harness.configuration.overrides import Overrides, configure
 from harness.core.clients.library import ClientLibrary
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import (
@@ -45,6 +44,7 @@ from tests.bench._power_figures import (
 from tests.bench._power_replay import new_anomalies, write_unpatched_settings
 from tests.patches.build import build_patch
 from tests.patches.edits import read_edits
+from tests.scenarios import configured
 
 ROOT = Path(__file__).resolve().parents[2]
 _ASKED_INTERVAL_S = 0.5
@@ -124,8 +124,7 @@ def _patch_path(name: str) -> Path:
 def mix(bug: Bug) -> Mapping[str, str]:
     """Return the patterns that the search for a bug samples, by name, in flag syntax."""
     contract = {"unclean_election": bug.allows_unclean_election}
-    overrides = Overrides(workload_name=bug.workload, contract=contract)
-    schedule = configure("search", overrides).schedule
+    schedule = configured("search", workload_name=bug.workload, contract=contract).schedule
     assert isinstance(schedule, Mix)
     kinds = map(describe, schedule.dealt)
     return {kind["name"]: phrase(kind) for kind in kinds}

@@ -19,7 +19,6 @@ from itertools import pairwise
 from pathlib import Path
 
 from harness.cli.console import say
-from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_event
 from harness.core.errors import UsageError
 from harness.core.support.progress import Progress
@@ -29,6 +28,7 @@ from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
 from tests.bench._goals import Goal, exit_code
+from tests.scenarios import scenario_of
 from verifiers.facts.timeline import partition_states
 from verifiers.facts.timeline.clock import BrokerClock
 from verifiers.facts.timeline.partition_states import Timeline, read_timeline

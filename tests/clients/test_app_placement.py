@@ -10,13 +10,13 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from harness.app_records.placement import partition_of
 from harness.app_records.render import Renderer
-from harness.cli.settings import scenario_of
 from harness.core.app.model import BAD_INPUT_HEADER, KEYS, key_of
 from harness.core.wait import wait_until
 from harness.run.app import bad_inputs
 from harness.run.app.preparation import write_reference_data
 from harness.security.access import Access
 from tests.clients.mock_kafka import PARTITIONS, RUN_ID, TOPIC, MockKafka
+from tests.scenarios import scenario_of
 from tests.unit.workloads.test_app_clients import rows
 from workloads.clients.control import Control
 from workloads.clients.producer import ProducerProcessSettings, SendingProducer

@@ -13,10 +13,10 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.numbers import NUMBER_FORMS
 from harness.app_records.rows import KeyDecoder
 from harness.app_records.schema import load_schema
-from harness.cli.settings import scenario_of
 from harness.core.app.formats import AppFormats, InputFormat
 from harness.core.errors import UsageError
 from harness.run.app.preparation import register_schemas
+from tests.scenarios import scenario_of
 
 ORDER = {"title": "Order", "type": "object"}
 LINE = {"type": "record", "name": "shop.Line", "fields": [{"name": "n", "type": "int"}]}

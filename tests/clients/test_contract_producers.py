@@ -6,12 +6,11 @@ from itertools import product
 import pytest
 from confluent_kafka import KafkaError, Producer
 
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import Overrides, configure
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.run.scenario_run import ScenarioRun
 from tests.clients.mock_kafka import PRODUCE, TOPIC, MockKafka
+from tests.scenarios import configured, scenario_of
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import rule
 from workloads.clients.client_config import producer_config
@@ -45,9 +44,9 @@ def accepted_producers(workload_name, workload):
     for group in (GUARANTEES, TIMEOUTS, SIZES):
         for values in product(*group.values()):
             contract = dict(zip(group, values, strict=True))
-            overrides = Overrides(contract=contract, workload_name=workload_name, workload=workload)
+            overrides = dict(contract=contract, workload_name=workload_name, workload=workload)
             try:
-                scenario = configure("mixed", overrides)
+                scenario = configured("mixed", **overrides)
             except UsageError:
                 continue
             clients = scenario.workload.clients(scenario.contract)

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.settings import scenario_of
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.clients.library import ClientLibrary
 from harness.core.errors import UsageError
@@ -18,6 +17,7 @@ from harness.core.version import DEFAULT_KAFKA
 from harness.provision.adapter_builds import adapter_command, adapter_folder
 from harness.provision.client_packages import ensure_client
 from harness.provision.java_client import java_command
+from tests.scenarios import scenario_of
 from workloads.clients.conformance.mock_cluster import MockCluster
 from workloads.clients.conformance.session import check_client, needed_ops
 from workloads.clients.foreign_pipe import Pipe, identify

@@ -7,15 +7,17 @@ from typer.testing import CliRunner
 
 from harness.cli.main import app
 from harness.cli.verify import verify_paths
-from harness.configuration.overrides import repeated
+from harness.configuration.stored_run import repeated
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.journals.run_dir import RunDir
 from tests.stored_runs import (
     CHECKLIST,
     DUAL_WRITE,
+    DUPLICATE,
     FINGERPRINTS,
     INVARIANT,
+    LOST_ORDERS,
     NAMES,
     OWN_CLOCK,
     QUERIES,
@@ -123,7 +125,8 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
 
 
 def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tmp_path):
-    folders = [unpack(name, tmp_path) for name in (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK)]
+    names = (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK, DUPLICATE, LOST_ORDERS)
+    folders = [unpack(name, tmp_path) for name in names]
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
 
     results = verify_paths(folders, subscribe=False, ww_deps=False, master=None)
@@ -135,6 +138,8 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
         ("INVALID", {"incomplete-replica": 1, "unsafe-high-watermark": 1}),
         ("INVALID", {"app-result": 1}),
         ("VALID", {"nonmonotonic-send": 59}),
+        ("INVALID", {"duplicate": 2, "nonmonotonic-poll": 2}),
+        ("INVALID", {"app-missing": 21}),
     ]
     for old, new in zip(stored, verdicts, strict=True):
         # A checker that one run of a job needs is not skipped for the other.

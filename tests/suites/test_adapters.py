@@ -5,12 +5,12 @@ from dataclasses import replace
 import pytest
 
 from harness.campaigns.shared.single_run import run_and_verify
-from harness.cli.settings import scenario_of
 from harness.cluster.pool import ClusterPool
 from harness.core.clients.adapters import ADAPTERS
 from harness.journals.reasons import ReasonCode
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 from tests.suites.verdicts import assert_nothing_new, kinds_ruled
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -20,7 +20,6 @@ from faults.request_hold import RequestHold
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
-from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Lease, TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
@@ -28,6 +27,7 @@ from harness.core.hit import recorded_hits
 from harness.core.wait import pause, wait_until
 from harness.journals.faults import read_faults
 from kafka_chaos import Chaos, launch
+from tests.scenarios import configured
 from tests.suites.witnesses import READY, ends, packet_filter, produce
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -280,7 +280,7 @@ def test_tls_observers_are_spared_and_zookeeper_mode_has_a_replication_listener(
 def test_request_faults_work_on_a_users_compose_file(foreign_image, monkeypatch):
     monkeypatch.setenv("KAFKA_IMAGE", foreign_image)
     example = Path(__file__).parents[2] / "examples" / "compose.yaml"
-    spec = configure("mixed", Overrides(cluster={"compose": (str(example),)})).cluster
+    spec = configured("mixed", cluster={"compose": (str(example),)}).cluster
     with launch(spec) as custom:
         assert_confirmed(custom, RequestHold("Produce"))
         assert_confirmed(custom, ResponseDrop("Fetch", listener="replication"))

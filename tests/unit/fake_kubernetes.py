@@ -11,6 +11,7 @@ from harness.cluster.kubernetes.cluster import KubernetesCluster
 from harness.cluster.kubernetes.ledger import Changes
 from harness.cluster.kubernetes.pod_actions import PodActions
 from harness.cluster.kubernetes.pod_watch import PodWatch
+from harness.configuration.setting_text import read_flags
 from harness.core.cluster import Lease
 from harness.core.deployment.spec import ClusterSpec
 from tests.unit.fake_pods import FLAGS, found_cluster
@@ -105,7 +106,9 @@ class Cluster(KubernetesCluster):
         resource = {**found.resource, "spec": {"volumeClaimTemplates": templates}}
         self.api = FakeApi([pod(n, claim.format(n)) for n in EVERYWHERE], resource)
         self.found = replace(found, api=self.api, nodes=nodes, resource=resource, selectors=("",))
-        self.spec = self.found.describe(ClusterSpec(**FLAGS, agent_image="agent"))
+        self.spec = self.found.describe(
+            ClusterSpec(**read_flags(FLAGS).cluster, agent_image="agent")
+        )
         states = {
             (topic, 0): SimpleNamespace(replicas=replicas, isr=replicas, leader=replicas[0])
             for topic, replicas in listed.items()

@@ -6,12 +6,13 @@ from types import SimpleNamespace
 from harness.cluster.kubernetes import connect
 from harness.cluster.kubernetes.discovery import FoundCluster, PodNode
 from harness.cluster.node import Node
+from harness.configuration.setting_text import read_flags
 from harness.core.cluster import Lease
 from harness.core.deployment.pods import Pod, PodFacts
 from harness.core.deployment.spec import ClusterSpec
 from tests.unit.fake_cluster import FakeCluster
 
-FLAGS = {"kubernetes": "kafka/main", "kube_context": "staging"}
+FLAGS = {"kubernetes": "kafka/main", "context": "staging"}
 
 
 def found_cluster(*, has_operator=False, is_init=False, **properties):
@@ -97,7 +98,7 @@ class FakePods:
 
 def cluster_of(pods, *, voters=(1, 2, 3), is_static=True):
     facts = PodFacts(broker_ids=(1, 2, 3), voter_ids=voters, has_static_quorum=is_static)
-    cluster = FakeCluster(spec=ClusterSpec(**FLAGS, pods=facts))
+    cluster = FakeCluster(spec=ClusterSpec(**read_flags(FLAGS).cluster, pods=facts))
     cluster = cluster.leased(Lease(fault_id="1", hold_s=1.0, limit_s=30.0))
     cluster.pods = pods
     state = SimpleNamespace(replicas=(1, 2, 3))

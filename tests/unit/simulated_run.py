@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace as Fake
 from unittest.mock import Mock
 
-from harness.cli.settings import scenario_of
 from harness.cluster.protocol.metadata import Watermark
 from harness.core.app.model import key_of
 from harness.core.cluster import Broker
@@ -24,6 +23,7 @@ from harness.journals.faults import read_faults
 from harness.run.app import commits, ending, evictions, groups, session
 from harness.run.app.app_run import run_of
 from harness.run.watcher import Watcher
+from tests.scenarios import scenario_of
 from tests.unit.program_model import BLOCKED, GROUP, INPUT, OUTPUT, PARTITIONS, Relay
 from verifiers.run_folder.app import read_app
 from verifiers.verdict.adequacy.rules.app_exercised import app_cases_reached

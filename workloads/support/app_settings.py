@@ -40,7 +40,7 @@ from harness.core.app.outputs import parse_rule
 from harness.core.app.queries import Queries, table_name
 from harness.core.errors import UsageError
 from harness.core.secrets.commands import hide_passwords
-from harness.core.workload_settings import setting
+from harness.core.settings.declaration import setting
 from harness.processes.launchers import launcher_in
 from workloads.support.load import Load
 
@@ -86,8 +86,7 @@ class AppSettings(Load):
     )
     app_key: str = setting(
         DEFAULT_KEY,
-        "Template of an input's key, none, or a binary number such as int64:{number}. "
-        "Default: {key}.",
+        "Template of an input's key, none, or a binary number such as int64:{number}.",
         "TEMPLATE",
     )
     app_key_schema: str | None = setting(None, "Encode the key by this Avro schema.", "FILE[#NAME]")

@@ -1,21 +1,22 @@
 """The seeded schedule on which the members of a group join, leave and crash."""
 
 from dataclasses import dataclass
+from functools import partial
 from random import Random
 from typing import Literal
 
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
 from harness.core.workload import Act, Move, MoveKind
-from harness.core.workload_settings import Flag
 from workloads.send_poll import FIRST_SUBSCRIBER
 
 MAX_MEMBERS = 100
 """The most member processes that a run starts."""
 
-CHURN_EVERY = Flag(
-    "churn_every",
-    "Average time between members joining, leaving or being killed, such as 5s.",
-    field="churn_s",
+churn_every = partial(
+    setting,
+    help="Average time between members joining, leaving or being killed, such as 5s.",
+    name="churn_every",
 )
 
 _SPARE_MEMBERS = 5

@@ -6,8 +6,8 @@ from typing import Any, ClassVar, Self
 from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
 from harness.core.workload import WORKLOADS
-from harness.core.workload_settings import Flag
 from harness.journals.topic_cleanup import Removal, TopicCleanup
 from harness.parsers.client_overrides import FLAG_OF_PRODUCER_KEY, Pairs, parse_overrides
 from harness.parsers.topic_config import parse_topic_config, reject_unusable
@@ -27,58 +27,46 @@ class Load:
     Attributes:
         consumers: those that each assign themselves all partitions, so that the log is
             observed several times independently.
-        subscribers: members of one consumer group.
-        rate_per_s: records per second across all producers; 0 is unthrottled.
-        record_size_bytes: size of a record's value.
         read_limit_s: time limit of the final read.
         consumer_config: never applies to the final read.
         clients_per_process: how many producers, or consumers, are threads of one process. The
             members of the groups that a run kills and freezes always have their own.
-        client_defaults: the producers get no acks, idempotence, retries or requests in flight.
     """
 
     removal: ClassVar[Removal] = "none"
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag("topic_partitions", "Number of partitions of the topic.", field="partitions"),
-        Flag("topic_config", "Topic setting KEY=VALUE, such as segment.ms=1000. Repeatable."),
-        Flag(
-            "rate",
-            "Records per second across all producers; 0 is unthrottled.",
-            field="rate_per_s",
-        ),
-        Flag("record_size", "Size of each record's value in bytes.", field="record_size_bytes"),
-        Flag("compression", "The producers' compression.type."),
-        Flag("producers", "Number of producers."),
-        Flag("consumers", "Number of consumers that each read all partitions (assign)."),
-        Flag("subscribers", "Number of consumers in a group (subscribe)."),
-        Flag(
-            "clients_per_process",
-            "Run up to this many producers or consumers in one process, with librdkafka or the "
-            "Java client. Default: 1.",
-        ),
-        Flag("producer_config", "Producer setting, by Java's or librdkafka's name. Repeatable."),
-        Flag("consumer_config", "Consumer setting, by Java's or librdkafka's name. Repeatable."),
-        Flag(
-            "client_defaults",
-            "Leave acks, idempotence, retries and requests in flight at the client library's "
-            "defaults, and verify the contract that follows. Default: off.",
-        ),
-    )
 
     topic: str = "orders"
-    partitions: int = 3
-    producers: int = 2
-    consumers: int = 2
-    subscribers: int = 1
-    rate_per_s: float = 1000
-    record_size_bytes: int = 100
-    compression: Compression = "none"
+    partitions: int = setting(3, "Number of partitions of the topic.", name="topic_partitions")
+    producers: int = setting(2, "Number of producers.")
+    consumers: int = setting(2, "Number of consumers that each read all partitions (assign).")
+    subscribers: int = setting(1, "Number of consumers in a group (subscribe).")
+    rate_per_s: float = setting(
+        1000, "Records per second across all producers; 0 is unthrottled.", name="rate"
+    )
+    record_size_bytes: int = setting(
+        100, "Size of each record's value in bytes.", name="record_size"
+    )
+    compression: Compression = setting("none", "The producers' compression.type.")
     read_limit_s: float = 300.0
-    producer_config: Pairs = ()
-    consumer_config: Pairs = ()
-    topic_config: Pairs = ()
-    client_defaults: bool = False
-    clients_per_process: int = 1
+    producer_config: Pairs = setting(
+        (), "Producer setting, by Java's or librdkafka's name. Repeatable."
+    )
+    consumer_config: Pairs = setting(
+        (), "Consumer setting, by Java's or librdkafka's name. Repeatable."
+    )
+    topic_config: Pairs = setting(
+        (), "Topic setting KEY=VALUE, such as segment.ms=1000. Repeatable."
+    )
+    client_defaults: bool = setting(
+        False,
+        "Leave acks, idempotence, retries and requests in flight at the client library's "
+        "defaults, and verify the contract that follows.",
+    )
+    clients_per_process: int = setting(
+        1,
+        "Run up to this many producers or consumers in one process, with librdkafka or the Java "
+        "client.",
+    )
 
     @classmethod
     def like(cls, other: object, **changes: Any) -> Self:  # noqa: ANN401 (any field's)

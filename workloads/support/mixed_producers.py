@@ -5,9 +5,9 @@ from typing import ClassVar
 
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.workload import CALM_SHARE, WORKLOADS, ClientSpec
-from harness.core.workload_settings import Flag
 from workloads.clients.client_config import Isolation
 from workloads.send_poll import FIRST_CONSUMER, SendPoll
 from workloads.support.load import Load
@@ -31,12 +31,9 @@ class MixedProducers(Load):
     """
 
     calm_share: ClassVar[float] = CALM_SHARE
-    cli_flags: ClassVar[tuple[Flag, ...]] = (
-        Flag("transactors", "Number of transactional producers, if producers are idempotent."),
-    )
 
     producers: int = 1
-    transactors: int = 1
+    transactors: int = setting(1, "Number of transactional producers, if producers are idempotent.")
     consumers: int = 1
     subscribers: int = 0
 

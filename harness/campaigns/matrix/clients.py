@@ -26,12 +26,17 @@ from harness.campaigns.shared.campaign import (
 )
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.pages import render
-from harness.campaigns.shared.resume import MakeScenario, Settings, plain
+from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import scenario_cell, tally_of
+from harness.configuration.configure import MakeScenario
+from harness.configuration.setting_text import (
+    write_flags,
+)
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.clients.library import INSTALLED, ClientLibrary
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.run_dir import SCHEMA, read_lines, write_atomically
@@ -201,27 +206,26 @@ class ClientTable:
 
 
 def scenario_for(
-    client: str, guarantee: Guarantee, flags: Settings, make: MakeScenario
+    client: str, guarantee: Guarantee, given: RunSettings, make: MakeScenario
 ) -> Scenario:
     """Return the scenario of a cell, or raise UsageError if the library does not support it."""
-    flags = {**flags, "client": None if client == INSTALLED else client}
-    contract = make({**_SIMPLEST.flags, **flags}, None).contract
+    given = given.replace(client=None if client == INSTALLED else client)
+    contract = make(_SIMPLEST.settings | given).contract
     if not guarantee.is_promised(contract):
         raise UsageError(f"It needs {guarantee.needs}, and the contract is {contract}.")
-    return make({**guarantee.flags, **flags}, None)
+    return make(guarantee.settings | given)
 
 
 def run_client_table(
     clients: Sequence[str],
     guarantees: Sequence[str],
-    flags: Settings,
-    make: MakeScenario,
+    given: RunSettings,
     session: Session,
     seeds: range,
 ) -> tuple[Path, ClientTable]:
     """Run each library against each guarantee once per seed; return the folder and the table.
 
-    `flags` are the user's settings for every run. Each run gets a new cluster.
+    `given` are the user's settings for every run. Each run gets a new cluster.
 
     Raises:
         UsageError: a setting or version is invalid, no cell is supported, or there is nothing to
@@ -229,12 +233,13 @@ def run_client_table(
         EnvironmentBroken: a library's toolchain is missing.
         HealFailed: a fault may still be active, so the campaign was aborted.
     """
+    make = on_default_kafka(session.default_kafka)
     # An error without any library is the user's, and not a missing capability.
-    cluster = make({**_SIMPLEST.flags, **flags, "client_defaults": None}, None).cluster
+    cluster = make(_SIMPLEST.settings | given.without("client_defaults")).cluster
     for client in clients:
         library = None if client == INSTALLED else ClientLibrary.parse(client)
         reject_unknown_versions(cluster, library, say=session.progress.say)
-    scenarios, unsupported = _plan_cells(clients, flags, make)
+    scenarios, unsupported = _plan_cells(clients, given, make)
     cells = [
         guarantee_cell(
             scenario_cell(
@@ -254,13 +259,13 @@ def run_client_table(
         reasons = (f"{c}: {why}" for (c, name), why in unsupported.items() if name in guarantees)
         raise UsageError(f"None of these cells can be run. {' '.join(dict.fromkeys(reasons))}")
     settings = {
-        "schema": SCHEMA, "flags": flags, "default_kafka": session.default_kafka,
-        "plans": {name: guarantee.flags for name, guarantee in GUARANTEES.items()},
+        "schema": SCHEMA, "flags": write_flags(given), "default_kafka": session.default_kafka,
+        "plans": {name: write_flags(each.settings) for name, each in GUARANTEES.items()},
     }  # fmt: skip
     folder = open_folder(session, "clients-*", plain(settings))
     earlier = [line["settings"]["client"] for line in read_lines(folder / RESULTS)]
     rows = list(dict.fromkeys([*earlier, *clients]))
-    unsupported |= _plan_cells([row for row in rows if row not in clients], flags, make)[1]
+    unsupported |= _plan_cells([row for row in rows if row not in clients], given, make)[1]
     campaign = Campaign(
         cells=cells,
         read=GuaranteeRun.read,
@@ -277,14 +282,14 @@ def run_client_table(
 
 
 def _plan_cells(
-    clients: Sequence[str], flags: Settings, make: MakeScenario
+    clients: Sequence[str], given: RunSettings, make: MakeScenario
 ) -> tuple[dict[tuple[str, str], Scenario], dict[tuple[str, str], str]]:
     """Return the scenario of each supported cell, and the reason for each other one."""
     scenarios, unsupported = {}, {}
     for client in clients:
         for name, guarantee in GUARANTEES.items():
             try:
-                scenarios[client, name] = scenario_for(client, guarantee, flags, make)
+                scenarios[client, name] = scenario_for(client, guarantee, given, make)
             except UsageError as error:
                 unsupported[client, name] = str(error)
     return scenarios, unsupported

@@ -1,7 +1,7 @@
 """The contract matrix: one run of the same faults under each contract."""
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields
 from functools import partial
 from itertools import product
@@ -20,9 +20,14 @@ from harness.campaigns.shared.campaign import (
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.pages import MARKS, render, tally
 from harness.campaigns.shared.scenario_result import HEADLINES, ScenarioResult, scenario_cell
+from harness.configuration.configure import MakeScenario
+from harness.configuration.setting_text import (
+    write_flags,
+)
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings
 from harness.core.support.input_limits import check_combinations
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA, write_atomically
@@ -50,17 +55,14 @@ _TITLES = {
     "request_timeout_ms": "request timeout (ms)",
 }
 
-Choice = Mapping[str, Any]
-"""One value for each dimension."""
-
 
 def combine(
-    dimensions: Mapping[str, Sequence[Any]], make: Callable[[Choice], Scenario], *, seed: int
+    common: RunSettings, dimensions: Mapping[str, Sequence[Any]], make: MakeScenario, *, seed: int
 ) -> tuple[list[Scenario], dict[str, str]]:
     """Return the scenarios of a cross product, and the reason for each skipped combination.
 
-    The last dimension changes fastest. `make` raises UsageError for an impossible combination, and
-    so does this function if all are impossible.
+    `dimensions` has the values of settings by field, and the last changes fastest. Raises
+    UsageError if no combination is possible.
     """
     scenarios: list[Scenario] = []
     left_out: dict[str, str] = {}
@@ -69,30 +71,30 @@ def combine(
     for values in product(*dimensions.values()):
         choice = dict(zip(dimensions, values, strict=True))
         try:
-            scenario = make(choice)
+            scenario = make(common.replace(**choice))
             planned = ScenarioRun(scenario).plan_json(seed)
         except UsageError as error:
             reason = str(error)
         else:
             first_plan = first_plan or planned
-            settings = settings_of(scenario)
+            cell = cell_settings(scenario)
             if planned != first_plan:
                 reason = "It would have a different fault plan, so the runs are not comparable."
-            elif settings in seen:
+            elif cell in seen:
                 reason = "With defaults applied, it is the same as an earlier contract."
             else:
-                seen.append(settings)
+                seen.append(cell)
                 scenarios.append(scenario)
                 continue
-        label = ", ".join(f"{name}={value}" for name, value in choice.items() if value is not None)
-        left_out[label] = reason
+        flags = write_flags(RunSettings().replace(**choice))
+        left_out[", ".join(f"{name}={flags[name]}" for name in choice if name in flags)] = reason
     if not scenarios:
         reasons = dict.fromkeys(left_out.values())
         raise UsageError(f"None of these contracts can be run. {' '.join(reasons)}")
     return scenarios, left_out
 
 
-def settings_of(scenario: Scenario) -> dict[str, Any]:
+def cell_settings(scenario: Scenario) -> dict[str, Any]:
     """Return the version and resolved contract, which identify a cell."""
     contract = scenario.contract
     return {
@@ -228,7 +230,7 @@ def run_contracts(
     """
     first = scenarios[0]
     plan = json.loads(ScenarioRun(first).plan_json(seed))
-    settings = matrix_settings(first, plan, [settings_of(each) for each in scenarios])
+    settings = matrix_settings(first, plan, [cell_settings(each) for each in scenarios])
     folder = open_folder(
         session,
         "contracts-*",
@@ -239,7 +241,7 @@ def run_contracts(
     cells = [
         scenario_cell(
             scenario,
-            settings={name: stored[name] for name in settings_of(scenario) if name in stored},
+            settings={name: stored[name] for name in cell_settings(scenario) if name in stored},
             title=f"Kafka {scenario.cluster.kafka} · {scenario.contract}",
             seed=seed,
             shares_cluster=False,

@@ -2,15 +2,35 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
+from faults.broker_kill import BrokerKill
+from faults.operations.leader_election import LeaderElection
+from faults.operations.rolling_restart import RollingRestart
+from faults.partition import Partition
+from faults.request_hold import RequestHold
+from faults.response_drop import ResponseDrop
+from faults.scheduling.targets import (
+    AllBrokers,
+    CoordinatorOf,
+    LeaderOf,
+    Receivers,
+    TransactionCoordinatorOf,
+)
 from harness.core.contract import Contract
+from harness.core.fault import Fault, Target
+from harness.core.scenario import Step
+from harness.core.settings.record import (
+    RUN_TOPIC,
+    RunSettings,
+    settings,
+)
 
 OUTAGE_S = 60.0
 """How long all brokers are down in the recovery plan."""
 
-_SMALL = {"scenario": "mixed", "brokers": 3, "topic_partitions": 6, "producers": 2}
-_SEND_POLL = {**_SMALL, "workload": "send_poll", "consumers": 1, "rate": 300}
+_SMALL = settings(scenario="mixed", brokers=3, partitions=6, producers=2)
+_SEND_POLL = _SMALL.replace(workload_name="send_poll", consumers=1, rate_per_s=300.0)
+_LEADER = LeaderOf(RUN_TOPIC)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,21 +39,22 @@ class Guarantee:
 
     Attributes:
         anomalies: those that violate it. A run's other forbidden anomalies are only listed.
-        flags: the settings of its runs, as `harness.cli.settings.scenario_of` takes them.
         needs: the producer setting without which no client promises it, for display.
     """
 
     name: str
     title: str
     anomalies: tuple[str, ...]
-    flags: Mapping[str, Any]
+    settings: RunSettings
     needs: str = ""
     is_promised: Callable[[Contract], bool] = lambda _: True
 
 
-def _steps(*steps: tuple[float, str, str, float]) -> tuple[dict[str, Any], ...]:
-    names = ("at_s", "fault", "target", "hold_s")
-    return tuple(dict(zip(names, step, strict=True)) for step in steps)
+def _steps(*steps: tuple[float, Fault, Target, float]) -> tuple[Step, ...]:
+    return tuple(
+        Step(at_s=float(at_s), fault=fault, target=target, hold_s=float(hold_s))
+        for at_s, fault, target, hold_s in steps
+    )
 
 
 # The brokers of `mixed` detect a failure within 3 s, and a restart takes about 10 s. Each hold
@@ -45,15 +66,14 @@ _GUARANTEES = (
         anomalies=("lost-write", "unseen", "inconsistent-offsets"),
         needs="acks=all",
         is_promised=lambda contract: contract.survivable_losses is not None,
-        flags={
-            **_SEND_POLL,
-            "duration": "45s",
-            "steps": _steps(
-                (3, "broker_kill", "leader_of", 6),
-                (20, "partition", "leader_of", 8),
-                (34, "broker_kill", "leader_of", 6),
+        settings=_SEND_POLL.replace(
+            duration_s=45.0,
+            steps=_steps(
+                (3, BrokerKill(), _LEADER, 6),
+                (20, Partition(), _LEADER, 8),
+                (34, BrokerKill(), _LEADER, 6),
             ),
-        },
+        ),
     ),
     Guarantee(
         name="idempotence",
@@ -65,16 +85,15 @@ _GUARANTEES = (
         ),
         needs="idempotence",
         is_promised=lambda contract: contract.idempotent,
-        flags={
-            **_SEND_POLL,
-            "duration": "40s",
-            "steps": _steps(
-                (2, "response_drop(api=Produce, every=20)", "receivers", 6),
-                (11, "request_hold(api=Produce, every=20)", "receivers", 6),
-                (20, "leader_election", "leader_of", 3),
-                (28, "broker_kill", "leader_of", 6),
+        settings=_SEND_POLL.replace(
+            duration_s=40.0,
+            steps=_steps(
+                (2, ResponseDrop(api="Produce", every=20), Receivers(), 6),
+                (11, RequestHold(api="Produce", every=20), Receivers(), 6),
+                (20, LeaderElection(), _LEADER, 3),
+                (28, BrokerKill(), _LEADER, 6),
             ),
-        },
+        ),
     ),
     Guarantee(
         name="transactions",
@@ -86,17 +105,16 @@ _GUARANTEES = (
         ),
         needs="idempotence",
         is_promised=lambda contract: contract.idempotent,
-        flags={
-            **_SMALL,
-            "workload": "transactional",
-            "transaction_timeout": "15s",
-            "duration": "50s",
-            "steps": _steps(
-                (4, "request_hold(api=EndTxn)", "receivers", 10),
-                (18, "broker_kill", "transaction_coordinator_of", 6),
-                (36, "broker_kill", "transaction_coordinator_of", 6),
+        settings=_SMALL.replace(
+            workload_name="transactional",
+            timeout_s=15.0,
+            duration_s=50.0,
+            steps=_steps(
+                (4, RequestHold(api="EndTxn"), Receivers(), 10),
+                (18, BrokerKill(), TransactionCoordinatorOf(), 6),
+                (36, BrokerKill(), TransactionCoordinatorOf(), 6),
             ),
-        },
+        ),
     ),
     Guarantee(
         name="groups",
@@ -105,29 +123,27 @@ _GUARANTEES = (
             "consume-skip", "poll-skip", "int-poll-skip", "lost-commit", "group-stuck",
             "client-stuck",
         ),
-        flags={
-            **_SMALL,
-            "workload": "consumer_group",
-            "producers": 1,
-            "duration": "75s",
-            "steps": _steps(
-                (15, "broker_kill", "coordinator_of", 6),
-                (33, "rolling_restart(pause_s=1)", "all", 30),
+        settings=_SMALL.replace(
+            workload_name="consumer_group",
+            producers=1,
+            duration_s=75.0,
+            steps=_steps(
+                (15, BrokerKill(), CoordinatorOf(), 6),
+                (33, RollingRestart(pause_s=1.0), AllBrokers(), 30),
             ),
-        },
+        ),
     ),
     Guarantee(
         name="recovery",
         title="it recovers",
         anomalies=("unavailable", "client-gave-up", "client-stuck"),
-        flags={
-            **_SEND_POLL,
-            "rate": 50,
+        settings=_SEND_POLL.replace(
+            rate_per_s=50.0,
             # Half as long again as the longest default backoff of any of the libraries.
-            "available_within": "45s",
-            "duration": "130s",
-            "steps": _steps((5, "broker_kill", "all", OUTAGE_S)),
-        },
+            available_within_s=45.0,
+            duration_s=130.0,
+            steps=_steps((5, BrokerKill(), AllBrokers(), OUTAGE_S)),
+        ),
     ),
 )  # fmt: skip
 GUARANTEES: Mapping[str, Guarantee] = {each.name: each for each in _GUARANTEES}

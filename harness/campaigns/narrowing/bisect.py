@@ -16,7 +16,7 @@ from harness.campaigns.narrowing.trials import (
 from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_folder, run_campaign
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
-from harness.configuration.overrides import with_topic
+from harness.configuration.configure import with_topic
 from harness.core.deployment.needs import cluster_for_workload
 from harness.core.errors import UsageError
 from harness.core.fault import unmet_requirement

@@ -13,8 +13,8 @@ from harness.campaigns.narrowing.trials import Tally, TargetFinding, Trials, wri
 from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_folder, run_campaign
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
+from harness.configuration.configure import with_topic
 from harness.configuration.fault_requirements import awaits_impossible_hit
-from harness.configuration.overrides import with_topic
 from harness.core.errors import UsageError
 from harness.core.fault import describe
 from harness.core.scenario import SCENARIOS, Scenario, Step

@@ -3,7 +3,7 @@
 import time
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, fields, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count, cycle
 from pathlib import Path
@@ -41,13 +41,15 @@ from harness.campaigns.shared.repetitions import (
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell, tally_of
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
-from harness.configuration.overrides import DEFAULT_SCENARIO, Overrides, configure
-from harness.core.builds.distribution import read_distribution
-from harness.core.builds.patch import read_patch
-from harness.core.scenario import Scenario
+from harness.configuration.cluster_choice import choose_cluster
+from harness.configuration.configure import DEFAULT_SCENARIO, configure
+from harness.configuration.setting_text import (
+    write_flags,
+)
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.settings.record import RunSettings
 from harness.core.support.progress import Say
 from harness.core.verdict import Verdict
-from harness.core.version import DEFAULT_KAFKA, without_patch
 from harness.journals.run_dir import SCHEMA, canonical_json, write_atomically
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
@@ -84,40 +86,23 @@ class NightlySettings(Protocol):
 class Night:
     """A nightly campaign of one Kafka version and workload under every contract.
 
-    None keeps the scenario's default. `workload` and `duration_s` do not apply to the control.
+    The workload and duration of `settings` do not apply to the control.
     """
 
-    kafka: str | None = None
-    kafka_dist: str | None = None
-    kafka_patch: str | None = None
-    workload: str | None = None
-    client: str | None = None
-    duration_s: float | None = None
-    skip: str | None = None
+    settings: RunSettings = field(default_factory=RunSettings)
     seed: int | None = None
 
     def __post_init__(self) -> None:
-        # The label is stored, so that --resume notices a changed file.
-        patch = None if self.kafka_patch is None else read_patch(self.kafka_patch)
-        if patch is not None:
-            patch.require(self.kafka)
-        if self.kafka_dist is not None:
-            build = read_distribution(self.kafka_dist)
-            build.require(self.kafka)
-            object.__setattr__(self, "kafka", build.label)
-            object.__setattr__(self, "kafka_dist", str(build.path))
-        if patch is not None:
-            unpatched = without_patch(self.kafka or DEFAULT_KAFKA)
-            object.__setattr__(self, "kafka", unpatched + patch.suffix)
-            object.__setattr__(self, "kafka_patch", str(patch.path))
+        if self.settings.has("kafka_dist", "kafka_patch"):
+            # The label is stored, so that --resume notices a changed file.
+            build, _ = choose_cluster(ClusterSpec(), self.settings.cluster)
+            labelled = self.settings.replace(
+                kafka=build.kafka, kafka_dist=build.kafka_dist, kafka_patch=build.kafka_patch
+            )
+            object.__setattr__(self, "settings", labelled)
 
     def asked(self) -> dict[str, Any]:
-        return asdict(self)
-
-    @classmethod
-    def read(cls, asked: Mapping[str, Any], seed: int | None) -> "Night":
-        stored = {entry.name: asked[entry.name] for entry in fields(cls) if entry.name in asked}
-        return replace(cls(**stored), seed=seed)
+        return {"flags": write_flags(self.settings), "seed": self.seed}
 
     def reject(self) -> None:
         self.contracts()
@@ -126,7 +111,7 @@ class Night:
         return replace(self, seed=seed)
 
     def with_default_kafka(self, version: str) -> "Night":
-        return replace(self, kafka=self.kafka or version)
+        return replace(self, settings=RunSettings().replace(kafka=version) | self.settings)
 
     def cells(
         self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
@@ -145,12 +130,13 @@ class Night:
         # The control scenario has a fixed contract, workload and duration.
         is_control = number == 1
         name = CONTROL if is_control else DEFAULT_SCENARIO
-        workload = None if is_control else self.workload
+        workload = None if is_control else self.settings.workload_name
         settings = numbered(
             {"scenario": name, **contract, "seed": seed, "workload": workload}, again
         )
+        own = self.settings.without("workload_name", "duration_s") if is_control else self.settings
         return scenario_cell(
-            self._configured(name, contract, topic=topic_of(number, again)),
+            configure(own.replace(scenario=name, topic=topic_of(number, again), **contract)),
             settings=settings,
             title=title(settings),
             seed=seed,
@@ -161,30 +147,10 @@ class Night:
 
     def contracts(self) -> list[dict[str, Any]]:
         """Return the contracts that the workload supports; raise UsageError if there are none."""
-        scenarios, _ = combine(
-            {"acks": ("all", "1", "0"), "min_isr": (2, 1)},
-            lambda contract: self._configured(DEFAULT_SCENARIO, contract, topic="night"),
-            seed=0,
-        )
+        dimensions: dict[str, Sequence[Any]] = {"acks": ("all", "1", "0"), "min_isr": (2, 1)}
+        scenarios, _ = combine(self.settings, dimensions, configure, seed=0)
         contracts = (scenario.contract for scenario in scenarios)
         return [{"acks": each.acks, "min_isr": each.min_isr} for each in contracts]
-
-    def _configured(self, name: str, contract: Mapping[str, Any], *, topic: str) -> Scenario:
-        """Return the configured scenario. Separate topics let runs share a cluster."""
-        overrides = Overrides(
-            cluster={
-                "kafka": self.kafka,
-                "kafka_dist": self.kafka_dist,
-                "kafka_patch": self.kafka_patch,
-            },
-            contract=contract,
-            workload={"topic": topic},
-            client=self.client,
-            skip=self.skip,
-        )
-        if name != CONTROL:
-            overrides = replace(overrides, workload_name=self.workload, duration_s=self.duration_s)
-        return configure(name, overrides)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

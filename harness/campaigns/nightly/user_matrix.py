@@ -1,11 +1,12 @@
 """A nightly campaign from a night file: versions × contracts × workloads × faults, weighted."""
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import partial, reduce
 from itertools import count, product
 from math import prod
+from operator import or_
 from random import Random
 from typing import Any
 
@@ -18,56 +19,42 @@ from harness.campaigns.shared.repetitions import numbered, topic_of
 from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
-from harness.configuration.overrides import SCHEDULE_FLAGS
+from harness.configuration.configure import MakeScenario, configure
+from harness.configuration.setting_text import (
+    BY_FIELD,
+    read_flags,
+    write_flags,
+)
 from harness.core.builds.patch import read_patch
-from harness.core.deployment.spec import KUBERNETES_FIELDS
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.scenario import Scenario
+from harness.core.settings.declaration import settings_in
+from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings
 from harness.core.support.input_limits import check_combinations
 from harness.run.nemesis import plan
 
-Flags = Mapping[str, Any]
+Written = Mapping[str, Any]
+"""Values by flag name, as the night file has them. They name runs in titles and in nights.jsonl."""
 
-_CLUSTER_SETTINGS = (
-    "kafka",
-    "kafka_dist",
-    "kafka_patch",
-    "image",
-    "compose",
-    "compose_cluster",
-    "compose_service",
-    "bootstrap",
-    *KUBERNETES_FIELDS,
-    "brokers",
-    "controllers",
-    "metadata",
-    "feature",
-    "racks",
-    "heap_mib",
-    "log_dirs",
-    "disk_mib",
-    "security",
-    "sasl",
-    "client_config",
-    "broker_config",
-)
-"""Settings that runs must have in common to share a cluster."""
+_OF_CLUSTER = [each.name for each in settings_in(ClusterSpec).values()]
 _LOOK_BACK_NIGHTS = 30
 _MAX_LEAD_ROUNDS = 2.0
-_CONTROL_KEEPS = (*_CLUSTER_SETTINGS, "client", "skip")
-"""The settings that the control inherits. Its contract and faults are fixed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choice:
-    """One value of a setting, in flag syntax, and its weight relative to the other values."""
+    """The value of a setting or a combination of several, and its weight relative to the others."""
 
-    value: Any
+    written: Written
+    settings: RunSettings
     weight: float = 1.0
 
-    def __post_init__(self) -> None:
-        if not self.weight > 0:
-            raise UsageError(f"The weight of {self.value} must be above 0, not {self.weight:g}.")
+    @classmethod
+    def read(cls, name: str, value: Any, weight: float) -> "Choice":  # noqa: ANN401 (any flag's)
+        """Raise UsageError if the value or the weight is invalid."""
+        if not weight > 0:
+            raise UsageError(f"The weight of {value} must be above 0, not {weight:g}.")
+        return cls(written={name: value}, settings=read_flags({name: value}), weight=weight)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -75,22 +62,21 @@ class NightMatrix:
     """The contents of a night file.
 
     Attributes:
-        make: builds the scenario for a set of flags and a topic name.
         below: default settings, with the lowest precedence.
         files: the settings of scenario files by file name. The night file overrides them.
         common: settings shared by all runs.
         choices: the settings that vary, and their values.
-        exclude: partial settings; a combination that matches one is not run.
+        exclude: a combination that has all values of one of these is not run.
         seed: generates the runs' seeds. None resumes a campaign with any seed.
     """
 
-    make: Callable[[Flags, str], Scenario]
-    below: Flags = field(default_factory=dict)
-    files: Mapping[str, Flags] = field(default_factory=dict)
-    common: Flags = field(default_factory=dict)
+    below: RunSettings = field(default_factory=RunSettings)
+    files: Mapping[str, RunSettings] = field(default_factory=dict)
+    common: RunSettings = field(default_factory=RunSettings)
     choices: Mapping[str, tuple[Choice, ...]] = field(default_factory=dict)
-    exclude: tuple[Flags, ...] = ()
+    exclude: tuple[Written, ...] = ()
     seed: int | None = None
+    make: MakeScenario = configure
 
     def __post_init__(self) -> None:
         check_combinations(prod(map(len, self.choices.values())), what="The night file")
@@ -98,12 +84,12 @@ class NightMatrix:
     def asked(self) -> dict[str, Any]:
         """Return the settings as JSON, for matching on --resume."""
         matrix = {
-            "below": self.below,
-            "files": self.files,
-            "common": self.common,
+            "below": write_flags(self.below),
+            "files": {name: write_flags(each) for name, each in self.files.items()},
+            "common": write_flags(self.common),
             # A list, because the order determines what runs first and with which seed.
             "choices": [
-                [name, [[choice.value, choice.weight] for choice in choices]]
+                [name, [[choice.written[name], choice.weight] for choice in choices]]
                 for name, choices in self.choices.items()
             ],
             "exclude": self.exclude,
@@ -112,22 +98,20 @@ class NightMatrix:
 
     def _patches(self) -> list[str]:
         """Return the checksums of the patches, so that a changed one starts a new campaign."""
-        paths = [choice.value for choice in self.choices.get("kafka_patch", ())]
-        paths.append({**self.below, **self.common}.get("kafka_patch"))
+        varied = (choice.settings for choice in self.choices.get("kafka_patch", ()))
+        paths = (each.get("kafka_patch") for each in (*varied, self.below | self.common))
         return [read_patch(path).sha512 for path in paths if path]
 
     @classmethod
-    def read(
-        cls, asked: Mapping[str, Any], make: Callable[[Flags, str], Scenario], seed: int | None
-    ) -> "NightMatrix":
-        """Return the campaign that `asked()` described."""
-        matrix = asked["matrix"]
+    def read(cls, matrix: Mapping[str, Any], seed: int | None) -> "NightMatrix":
+        """Return the campaign whose `matrix` in `asked()` this is."""
         choices = {
-            name: tuple(Choice(value=value, weight=weight) for value, weight in values)
+            name: tuple(Choice.read(name, value, weight) for value, weight in values)
             for name, values in matrix["choices"]
         }
         return cls(
-            make=make, below=matrix["below"], files=matrix["files"], common=matrix["common"],
+            below=read_flags(matrix["below"]), common=read_flags(matrix["common"]),
+            files={name: read_flags(each) for name, each in matrix["files"].items()},
             choices=choices, exclude=tuple(matrix["exclude"]), seed=seed,
         )  # fmt: skip
 
@@ -135,7 +119,7 @@ class NightMatrix:
         return replace(self, seed=seed)
 
     def with_default_kafka(self, version: str) -> "NightMatrix":
-        return replace(self, make=on_default_kafka(self.make, version))
+        return replace(self, make=on_default_kafka(version))
 
     def reject(self) -> None:
         """Raise UsageError with the reasons if no combination can be run."""
@@ -143,47 +127,45 @@ class NightMatrix:
         if not runnable:
             raise UsageError("No combination in the night file can be run. " + " ".join(left_out))
 
-    def combinations(self) -> tuple[list[tuple[Flags, float]], dict[str, list[Flags]]]:
-        """Return the runnable combinations with their weights, and the skipped ones by reason."""
-        runnable: dict[str, tuple[Flags, float]] = {}
-        left_out: dict[str, list[Flags]] = {}
-        for chosen in product(*self.choices.values()):
-            flags = dict(zip(self.choices, (choice.value for choice in chosen), strict=True))
-            weight = prod(choice.weight for choice in chosen)
-            if "steps" in self._file_settings(flags):
-                flags = _without_sampling_flags(flags)
-            if reason := self._skip_reason(flags):
-                left_out.setdefault(reason, []).append(flags)
+    def combinations(self) -> tuple[list[Choice], dict[str, list[Written]]]:
+        """Return the runnable combinations with all their settings, and the others by reason."""
+        runnable: dict[str, Choice] = {}
+        left_out: dict[str, list[Written]] = {}
+        for choices in product(*self.choices.values()):
+            combined = self._combined(choices)
+            if reason := self._skip_reason(combined):
+                left_out.setdefault(reason, []).append(combined.written)
             else:
                 # A scenario with explicit steps ignores the fault mix, so combinations merge.
-                _, before = runnable.get(key_of(flags), (flags, 0.0))
-                runnable[key_of(flags)] = (flags, before + weight)
+                before = runnable.get(key := key_of(combined.written))
+                weight = combined.weight + (before.weight if before else 0.0)
+                runnable[key] = replace(combined, weight=weight)
         return list(runnable.values()), left_out
 
-    def _skip_reason(self, flags: Flags) -> str | None:
+    def _combined(self, choices: Sequence[Choice]) -> Choice:
+        settings = reduce(or_, (choice.settings for choice in choices), self.common)
+        written = {name: value for choice in choices for name, value in choice.written.items()}
+        if of_file := self.files.get(settings.scenario or ""):
+            if of_file.steps is not None:
+                settings = settings.without(*SCHEDULE_FIELDS)
+                ignored = {BY_FIELD[name].name for name in SCHEDULE_FIELDS}
+                written = {name: value for name, value in written.items() if name not in ignored}
+            # The file names the scenario that it is based on.
+            settings = of_file | settings.without("scenario")
+        weight = prod(choice.weight for choice in choices)
+        return Choice(written=written, settings=self.below | settings, weight=weight)
+
+    def _skip_reason(self, combination: Choice) -> str | None:
         for entry in self.exclude:
-            if _matches(entry, {**self.common, **flags}):
+            varied = {name: value for name, value in entry.items() if name in self.choices}
+            if _matches(varied, combination.written):
                 return f"{_describe(entry)} is excluded."
         try:
             # The only way to check that a plan is possible is to generate it.
-            plan(self.make(self._resolved(flags), "night"), 0)
+            plan(self.make(combination.settings.replace(topic="night")), 0)
         except UsageError as error:
             return str(error)
         return None
-
-    def _file_settings(self, flags: Flags) -> Flags:
-        """Return the settings of the combination's scenario file, or {} if it has none."""
-        return self.files.get(str(flags.get("scenario") or self.common.get("scenario")), {})
-
-    def _resolved(self, flags: Flags) -> Flags:
-        """Return all settings of a combination, including those of its scenario file."""
-        from_file, explicit = self._file_settings(flags), {**self.common, **flags}
-        if explicit.get("scenario") in self.files:
-            # The file names the scenario that it is based on.
-            del explicit["scenario"]
-        if "steps" in from_file:
-            explicit = _without_sampling_flags(explicit)
-        return {**self.below, **from_file, **explicit}
 
     def left_out_lines(self) -> list[str]:
         """Return one line per reason for skipping combinations, with their shared settings."""
@@ -210,25 +192,25 @@ class NightMatrix:
         combinations, _ = self.combinations()
         if shard.count > 1:
             # Each cluster configuration costs a shard one control, so it is not split up.
-            combinations.sort(key=lambda entry: _cluster_of(self._resolved(entry[0])))
+            combinations.sort(key=_cluster_of)
             combinations = list(shard.part_of(combinations))
         random = Random(self.seed)  # noqa: S311 (a schedule, not a secret)
-        resolved = [self._resolved(flags) for flags, _ in combinations]
-        clusters = [_cluster_of(whole) for whole in resolved]
+        clusters = list(map(_cluster_of, combinations))
         numbers = count(1)
         for cluster in dict.fromkeys(clusters):
-            first = clusters.index(cluster)
-            common = {n: v for n, v in resolved[first].items() if n in _CONTROL_KEEPS}
-            control = {**common, "scenario": CONTROL, "acks": "1", "min_isr": 2}
-            recorded = {n: v for n, v in combinations[first][0].items() if n in _CLUSTER_SETTINGS}
+            example = combinations[clusters.index(cluster)]
+            # Its contract and faults are fixed.
+            control = replace(
+                example.settings.only("client", "skip"), cluster=example.settings.cluster
+            )
+            control = control.replace(scenario=CONTROL, acks="1", min_isr=2)
+            recorded = {name: v for name, v in example.written.items() if name in _OF_CLUSTER}
             seed = shard.next_seed(random)
             # A control's anomaly is expected, so the run is never repeated.
             yield replace(self._cell(next(numbers), control, CONTROL, recorded, seed), again=None)
         earlier_runs, rarity = _history_weights(combinations, before)
-        texts = [
-            {name: flag_text(value) for name, value in flags.items()} for flags, _ in combinations
-        ]
-        weights = [weight * rarity.get(n, 1.0) for n, (_, weight) in enumerate(combinations)]
+        texts = [{n: flag_text(v) for n, v in each.written.items()} for each in combinations]
+        weights = [each.weight * rarity.get(n, 1.0) for n, each in enumerate(combinations)]
         rotation = WeightedRotation([*zip(texts, weights, strict=True)], earlier_runs)
         while True:
             first = rotation.next_of(range(len(combinations)))
@@ -236,18 +218,19 @@ class NightMatrix:
             for _ in range(RUNS_PER_CLUSTER):
                 number = rotation.next_of(same_cluster)
                 rotation.take(number)
-                recorded = dict(combinations[number][0])
-                scenario = recorded.pop("scenario", self.common.get("scenario"))
+                recorded = dict(combinations[number].written)
+                scenario = recorded.pop("scenario", self.common.scenario)
                 if scenario == CONTROL:
                     recorded[FROM_MATRIX] = True
                 seed = shard.next_seed(random)
-                yield self._cell(next(numbers), resolved[number], scenario, recorded, seed)
+                settings = combinations[number].settings
+                yield self._cell(next(numbers), settings, scenario, recorded, seed)
 
     def _cell(
-        self, number: int, flags: Flags, name: str | None, recorded: Flags, seed: int,
+        self, number: int, chosen: RunSettings, name: str | None, recorded: Written, seed: int,
         again: int | None = None,
     ) -> Cell[ScenarioResult]:  # fmt: skip
-        scenario = self.make(flags, topic_of(number, again))
+        scenario = self.make(chosen.replace(topic=topic_of(number, again)))
         settings = {
             "number": number,
             **plain(recorded),
@@ -264,16 +247,18 @@ class NightMatrix:
             title=title(settings),
             seed=seed,
             shares_cluster=True,
-            again=partial(self._cell, number, flags, name, recorded, seed),
+            again=partial(self._cell, number, chosen, name, recorded, seed),
         )
 
 
-def _cluster_of(flags: Flags) -> tuple[str, ...]:
-    return tuple(flag_text(flags.get(name)) for name in _CLUSTER_SETTINGS)
+def _cluster_of(combination: Choice) -> tuple[str, ...]:
+    """Return a key that runs must have in common to share a cluster, and that orders them."""
+    flags = write_flags(RunSettings(cluster=combination.settings.cluster))
+    return tuple(flag_text(flags.get(name)) for name in _OF_CLUSTER)
 
 
 def _history_weights(
-    combinations: Sequence[tuple[Flags, float]], before: Sequence[NightRun]
+    combinations: Sequence[Choice], before: Sequence[NightRun]
 ) -> tuple[dict[int, float], Mapping[int, float]]:
     """Return each combination's lead in earlier runs, and its rarity weight, by index.
 
@@ -287,27 +272,23 @@ def _history_weights(
         if run.night not in recent or not run.result.run or run.result.stopped:
             continue
         settings = run.result.settings
-        for number, (flags, _) in enumerate(combinations):
-            if settings.get("scenario") != CONTROL and _matches(flags, settings):
+        for number, combination in enumerate(combinations):
+            if settings.get("scenario") != CONTROL and _matches(combination.written, settings):
                 counts[number] += 1
                 choices_by_run[index] = {number}
                 situations_by_run[index] = {name for name, n in run.result.situations.items() if n}
-    rounds = {n: counts[n] / weight for n, (_, weight) in enumerate(combinations)}
+    rounds = {n: counts[n] / each.weight for n, each in enumerate(combinations)}
     fewest = min(rounds.values())
     leads = {
-        n: min(rounds[n] - fewest, _MAX_LEAD_ROUNDS) * weight
-        for n, (_, weight) in enumerate(combinations)
+        n: min(rounds[n] - fewest, _MAX_LEAD_ROUNDS) * each.weight
+        for n, each in enumerate(combinations)
     }
     return leads, rarity_weights(choices_by_run, situations_by_run)
 
 
-def _without_sampling_flags(flags: Flags) -> dict[str, Any]:
-    return {name: value for name, value in flags.items() if name not in SCHEDULE_FLAGS}
-
-
-def _matches(entry: Flags, flags: Flags) -> bool:
+def _matches(entry: Written, flags: Written) -> bool:
     return all(flag_text(flags.get(name)) == flag_text(value) for name, value in entry.items())
 
 
-def _describe(flags: Flags) -> str:
+def _describe(flags: Written) -> str:
     return ", ".join(format_settings(flags))

@@ -3,11 +3,18 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from faults.app_kill import AppKill
+from faults.app_pause import AppPause
+from faults.app_scale import AppScale
+from faults.app_stop import AppStop
+from faults.scheduling.patterns import Recovering
 from harness.campaigns.search.swarm import Swarm
+from harness.core.fault import Fault
+from harness.core.pattern import Alone, Pattern
 from harness.core.support.rotation import cycled
 from harness.core.workload_hooks import workload_hooks
 
-APP_FAMILY = ("app_stop", "app_pause", "app_scale")
+APP_FAMILY: tuple[Fault, ...] = (AppStop(), AppPause(), AppScale())
 """Not app_wipe: only the user knows whether the program must survive the loss of its state."""
 
 
@@ -15,16 +22,18 @@ APP_FAMILY = ("app_stop", "app_pause", "app_scale")
 class AppSwarm(Swarm):
     """Hits the program in every run, and never destroys Kafka's copy of its records."""
 
-    def faults(self, *, is_destructive: bool, required: Sequence[str] = ()) -> list[str]:
+    def faults(self, *, is_destructive: bool, required: Sequence[Fault] = ()) -> list[Fault]:
         """Return a kill, one other fault on the program, and one outage of a broker."""
         del is_destructive
         app = workload_hooks(self.scenario.workload).application
         may_scale = app is not None and app.instances > 1
-        others = self._possible([name for name in APP_FAMILY if may_scale or name != "app_scale"])
+        others = self.possible(each for each in APP_FAMILY if may_scale or each != AppScale())
         other = [cycled(others, f"{self.stream}/app", self.index)] if others else []
-        return [*required, "app_kill", *other, *self._outage()]
+        return [*required, AppKill(), *other, *self._outage()]
 
-    def patterns(self, faults: Sequence[str], *, required: Sequence[str] = ()) -> list[str]:
+    def patterns(
+        self, faults: Sequence[Fault], *, required: Sequence[Pattern] = ()
+    ) -> tuple[Pattern, ...]:
         """Return only patterns that do not aim at the replicas of one partition."""
         del faults
-        return [*required, "recovering", "alone"]
+        return (*required, Recovering(), Alone())

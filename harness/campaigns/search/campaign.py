@@ -1,19 +1,19 @@
 """The search campaign: unscripted runs until a finding is made or the budget is spent."""
 
-import json
 import time
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from typing import Any
 
 from harness.campaigns.search.earlier_runs import earlier_runs, record_earlier_runs
+from harness.campaigns.search.history import Choice, History
 from harness.campaigns.search.leads import leads_of
-from harness.campaigns.search.run_choice import Choice, NextRun, SearchSpace
-from harness.campaigns.search.sampled_settings import Flags
+from harness.campaigns.search.run_choice import next_run, stored_choice
 from harness.campaigns.search.skipped_faults import skipped_faults, without_faults
 from harness.campaigns.search.summary import SearchSummary, invalid_runs, newly_shown_by, violations
+from harness.campaigns.search.turns import SearchSpace
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.campaign import (
     Campaign,
@@ -35,11 +35,16 @@ from harness.campaigns.shared.repetitions import (
     topic_of,
     with_repetitions,
 )
+from harness.campaigns.shared.resume import plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
+from harness.configuration.configure import MakeScenario, configure
 from harness.configuration.consent import needing_consent
+from harness.configuration.descriptions import parse_fault
+from harness.configuration.setting_text import read_flags, write_flags
 from harness.core.errors import UsageError
-from harness.core.scenario import Scenario
+from harness.core.fault import Fault
+from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import SCHEMA
 from verifiers.catalogue.matching import DEFECTS
@@ -56,21 +61,22 @@ class Search:
     """A search and its results so far.
 
     Attributes:
-        make: builds the scenario for a set of flags and a topic name.
-        flags: the user's flags. The other settings are sampled for each run if `draws` is set.
+        settings: the user's. The others are sampled for each run if `draws` is set.
+        stated: those that the user's cluster decides.
         stop_at_first: end after the first finding that is not known, and its repetitions.
         stop_at: end at once, without repetitions, if one of these anomalies is found and forbidden.
             An entry may name a kind, as in `lost-write(explained)`.
-        workloads: those to rotate through; empty for the one in `flags`.
+        workloads: those to rotate through; empty for the one in `settings`.
         failed_checks: the `doctor` checks that this machine fails; their faults are left out.
-        stored: by number, the settings of the runs that were made before a resume.
+        stored: by number, the cells that were executed before a resume.
         earlier: by purpose, the number of runs in the store's earlier searches.
     """
 
-    make: Callable[[Flags, str], Scenario]
-    flags: Flags
+    settings: RunSettings
     kafka: str
     seed: int
+    stated: RunSettings = field(default_factory=RunSettings)
+    make: MakeScenario = configure
     draws: bool = True
     stop_at_first: bool = False
     stop_at: frozenset[str] = frozenset()
@@ -87,7 +93,7 @@ class Search:
     @property
     def swarms(self) -> bool:
         """Whether the search chooses the faults. It does not if the user has."""
-        return self.draws and chooses_faults(self.flags)
+        return self.draws and chooses_faults(self.settings)
 
     def cells(self) -> Iterator[Cell[ScenarioResult]]:
         """Yield runs, with repetitions of each run that found something new."""
@@ -140,22 +146,25 @@ class Search:
     ) -> Cell[ScenarioResult]:
         if number not in self._chosen:
             self._chosen[number] = self._choose(number)
-        flags, seed = self._chosen[number].flags, self._chosen[number].seed
-        purpose = self._chosen[number].purpose
-        scenario = self.make(flags, topic_of(number, again) + "-retry" * is_retry)
+        choice = self._chosen[number]
+        seed, purpose = choice.seed, choice.purpose
+        topic = topic_of(number, again) + "-retry" * is_retry
+        scenario = self.make(choice.settings.replace(topic=topic))
+        # The settings identify the cell, so those of a resumed one stay as they were stored.
+        flags = self.stored[number]["flags"] if number in self.stored else None
         settings = {
             "number": number,
             "seed": seed,
-            "flags": {name: value for name, value in flags.items() if value is not None},
+            "flags": flags or write_flags(choice.settings),
             **({"purpose": purpose} if purpose else {}),
             **({RETRY: True} if is_retry else {}),
         }
         label = f"number {number} (repetition {again})" if again else f"number {number}"
         label += " (second attempt)" * is_retry
-        workload = flags.get("workload") if self.workloads else ""
+        workload = choice.settings.workload_name if self.workloads else ""
         return scenario_cell(
             scenario,
-            settings=json.loads(json.dumps(numbered(settings, again), default=str)),
+            settings=plain(numbered(settings, again)),
             title=" · ".join(
                 filter(None, (label, workload, purpose, str(scenario.contract), f"seed {seed}"))
             ),
@@ -173,16 +182,15 @@ class Search:
         }
         impossible = {each.name for each in skipped_faults(self.results) if each.never_injected}
         space = SearchSpace(
-            make=self.make, flags=without_faults(self.flags, impossible), kafka=self.kafka,
-            seed=self.seed, shard=self.shard, draws=self.draws, swarms=self.swarms,
-            workloads=self.workloads, failed_checks=self.failed_checks, jobs=self.jobs,
-            impossible=impossible, earlier=self.earlier,
+            make=self.make, settings=without_faults(self.settings | self.stated, impossible),
+            kafka=self.kafka, seed=self.seed, shard=self.shard, draws=self.draws,
+            swarms=self.swarms, workloads=self.workloads, failed_checks=self.failed_checks,
+            jobs=self.jobs, impossible=impossible, earlier=self.earlier,
         )  # fmt: skip
-        if number in self.stored:
-            return space.stored(self.stored[number])
-        return NextRun(
-            space=space,
-            number=number,
+        if cell := self.stored.get(number):
+            settings = read_flags(cell["flags"])
+            return stored_choice(space, settings, int(cell["seed"]), cell.get("purpose", ""))
+        history = History(
             chosen=self._chosen,
             reached={
                 n: {name for name, times in result.situations.items() if times}
@@ -192,17 +200,17 @@ class Search:
             avoided=self._provoking(name for each in verified.values() for name in each.defects),
             avoided_in_openings=self._provoking(DEFECTS),
             leads=leads_of([verified[n] for n in sorted(verified)]),
-        ).most_novel()
+        )
+        return next_run(space, history, number)
 
-    def _provoking(self, defects: Iterable[str]) -> set[str]:
+    def _provoking(self, defects: Iterable[str]) -> set[Fault]:
         """Return the faults that provoke those of the defects that are accepted as known."""
         known = DEFECTS.keys() & defects if self.known.builtin else ()
-        return {fault for name in known for fault in DEFECTS[name].provoked_by}
+        return {parse_fault(text) for name in known for text in DEFECTS[name].provoked_by}
 
 
-def chooses_faults(flags: Flags) -> bool:
-    has_own = any(flags.get(name) for name in ("faults", "dense_faults", "steps"))
-    return flags.get("scenario") == SCENARIO and not has_own
+def chooses_faults(settings: RunSettings) -> bool:
+    return settings.scenario == SCENARIO and not settings.has("faults", "dense_faults", "steps")
 
 
 def run_search(search: Search, session: Session) -> SearchSummary:
@@ -219,13 +227,21 @@ def run_search(search: Search, session: Session) -> SearchSummary:
         "default_kafka": session.default_kafka,
         "draws": search.draws,
         "shard": session.shard.setting,
-        "flags": {name: str(value) for name, value in search.flags.items() if value is not None},
+        "flags": write_flags(search.settings),
     }
-    folder = open_folder(session, f"*-search-{search.seed}{session.shard.suffix}", settings)
+    # It makes no difference whether the user or the user's cluster has stated a value.
+    stated = write_flags(search.stated)
+    folder = open_folder(
+        session,
+        f"*-search-{search.seed}{session.shard.suffix}",
+        settings,
+        comparable=lambda stored: {**stored, "flags": stated | stored.get("flags", {})},
+    )
     search.shard, search.jobs = session.shard, session.jobs
     search.stored = {int(each["number"]): each for each in executed_in(folder)}
-    stored = {line for each in search.stored.values() for line in needing_consent(each["flags"])}
-    if added := sorted(stored - {*needing_consent(search.flags)}):
+    of_runs = (read_flags(each["flags"]) for each in search.stored.values())
+    stored = {line for each in of_runs for line in needing_consent(each)}
+    if added := sorted(stored - {*needing_consent(search.settings)}):
         raise UsageError(
             f"Cannot resume {folder}: its runs have {', '.join(added)}, which you did not give. "
             "Run without --resume."

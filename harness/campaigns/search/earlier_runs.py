@@ -7,7 +7,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.search.run_choice import purposes_of
 from harness.campaigns.shared.campaign import EXECUTED, campaigns_in, stored_settings
 from harness.campaigns.shared.repetitions import AGAIN, RETRY
 from harness.core.errors import HistoryUnreadable, KafkaChaosError
@@ -27,7 +26,7 @@ _EARLIER = "earlier.json"
 
 
 def earlier_runs(folder: Path) -> dict[str, int]:
-    """Return, by purpose, the number of runs before a search began. Earlier releases have none."""
+    """Return, by purpose, the number of runs before a search began."""
     return read_object(folder / _EARLIER) if (folder / _EARLIER).is_file() else {}
 
 
@@ -63,8 +62,9 @@ def _completed(folder: Path) -> Iterator[str]:
     if len(lines) > 1 and _was_shortened(folder.parent / lines[-1]["run"]):
         lines.pop()
     for line in lines:
-        if not (line.get("stopped") or line["settings"].keys() & {AGAIN, RETRY}):
-            yield from purposes_of(line["settings"])
+        is_first = not (line.get("stopped") or line["settings"].keys() & {AGAIN, RETRY})
+        if is_first and (purpose := line["settings"].get("purpose")):
+            yield purpose
 
 
 def _was_shortened(run: Path) -> bool:

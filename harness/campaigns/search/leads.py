@@ -5,16 +5,21 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from faults.broker_kill import BrokerKill
 from faults.failpoints.base import FailpointFault
+from faults.partition import Partition
+from faults.scheduling.patterns import Tripwire
+from faults.scheduling.targets import Receivers
 from faults.thread_delay import ThreadDelay
 from harness.campaigns.search.exceptions import ranked_exceptions
 from harness.campaigns.search.steering import Recipe
-from harness.campaigns.search.swarm import OUTAGES
 from harness.campaigns.shared.preceding_step import PrecedingStep
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.configuration.descriptions import parse_fault
+from harness.configuration.descriptions import parse_fault, parse_target
 from harness.core.errors import UsageError
-from harness.core.fault import brief, fault_traits, lane_of
+from harness.core.fault import fault_traits, lane_of
+from harness.core.pattern import Alone
+from harness.core.settings.record import RUN_TOPIC, settings
 from harness.journals.verdict import BrokerException
 
 FOLLOW_UP = "lead "
@@ -27,7 +32,7 @@ _ROLES = (
 _BUSY_CLASS = "Partition"
 """Delays without a hit make a run UNKNOWN, and a stack's own classes may not be executed again."""
 _LONGEST_HOLD_S = 15.0
-_GAP = "5s"
+_GAP_S = 5.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -48,7 +53,7 @@ class Lead:
 
     def recipes(self, *, upgrades: bool) -> Iterator[Recipe]:
         """Yield the recipes for a follow-up run, the closest to the step first."""
-        recipe = Recipe(delayed=self._delayed, upgrades=upgrades)
+        recipe = Recipe(delays=(self._delays,), upgrades=upgrades)
         if self.step is not None:
             # Another release may have stored a fault that this one cannot parse.
             with suppress(UsageError):
@@ -56,31 +61,33 @@ class Lead:
         yield recipe
 
     @property
-    def _delayed(self) -> str:
-        """The parameter of `thread_delay`: the stack's classes, if any can have delay points."""
+    def _delays(self) -> ThreadDelay:
+        """Delays on the stack's classes, if any can have delay points, and else on all."""
         frames = self.logged.frames
         # In place of a method, a frame may be a logger, which is named after its class.
         classes = [match for frame in frames if (match := re.match(r"[a-z\d.]*([A-Z]\w*)", frame))]
         pattern = ThreadDelay().class_pattern
         names = [match[1] for match in classes if re.search(pattern, f".{match[0]}")]
-        return f"only={'+'.join(dict.fromkeys((*names, _BUSY_CLASS)))}" if names else "all"
+        return ThreadDelay(only="+".join(dict.fromkeys((*names, _BUSY_CLASS))) if names else None)
 
 
 def _repeating(step: PrecedingStep, recipe: Recipe) -> Iterator[Recipe]:
     fault = parse_fault(step.fault)
     if isinstance(fault, FailpointFault) and fault.failpoint.reached_by == "event":
-        faults = (brief(replace(fault, point=None)), "partition")
-        yield replace(recipe, faults=faults, patterns=(f"tripwire({fault.point})",))
+        faults = (replace(fault, point=None), Partition())
+        yield replace(recipe, faults=faults, patterns=(Tripwire(str(fault.point)),))
         return
     # A recipe that upgrades has that operation already.
-    own = () if recipe.upgrades and lane_of(fault) == "once" else (brief(fault),)
+    own = () if recipe.upgrades and lane_of(fault) == "once" else (fault,)
     # A run in which no fault has a visible effect is UNKNOWN.
-    outage = () if own and fault_traits(fault).causes_elections else (OUTAGES[0],)
+    outage = () if own and fault_traits(fault).causes_elections else (BrokerKill(),)
     hold_s = min(step.hold_s, _LONGEST_HOLD_S)
-    timing = {"hold": f"{hold_s:g}s-{hold_s:g}s", "gap": _GAP, "max_at_once": 1}
-    aimed = [{**timing, "targets": f"{step.target},receivers"}] if step.target in _ROLES else []
-    for settings in (*aimed, timing):
-        yield replace(recipe, faults=(*own, *outage), patterns=("alone",), settings=settings)
+    timing = settings(hold_s=(hold_s, hold_s), gap_s=_GAP_S, max_at_once=1)
+    recipe = replace(recipe, faults=(*own, *outage), patterns=(Alone(),), settings=timing)
+    if step.target in _ROLES:
+        targets = (parse_target(step.target, topic=RUN_TOPIC), Receivers())
+        yield replace(recipe, settings=timing.replace(targets=targets))
+    yield recipe
 
 
 def leads_of(results: Sequence[ScenarioResult]) -> list[Lead]:

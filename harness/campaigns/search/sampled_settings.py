@@ -1,14 +1,15 @@
 """The settings that a search samples for each run and each cluster."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import combinations
 from random import Random
-from typing import Any
 
 from harness.core.builds.upgrade_paths import earlier_feature_levels
 from harness.core.contract import Contract
 from harness.core.deployment.spec import KRAFT_VERSION
+from harness.core.settings.record import RunSettings
+from harness.core.settings.samples import Sample, declared_samples
 from harness.core.support.rotation import cycled
 from harness.core.version import (
     FIRST_DYNAMIC_QUORUM,
@@ -20,9 +21,6 @@ from harness.core.version import (
     numbers,
 )
 from harness.core.workload import WORKLOADS
-from harness.core.workload_settings import Sample, declared_samples
-
-Flags = Mapping[str, Any]
 
 CLUSTER_SAMPLES = (
     Sample(
@@ -91,13 +89,13 @@ BROKER_SAMPLES = (
 RUN_SAMPLES = (
     Sample("replication_factor", (3, 3, 2), why="fewer replicas survive a fault"),
     Sample("min_isr", (2, 1), why="a smaller ISR keeps acknowledging writes"),
-    # It excuses most losses, so `NextRun` gives it a turn instead of leaving it to chance.
-    Sample("unclean_election", (*[None] * 5, "on"), why="a replica outside the ISR may lead"),
-    Sample("rate", (), why="each workload declares the rates that it can sustain"),
-    Sample("record_size", (100, 100, 2000), why="batch sizes vary"),
+    # It excuses most losses, so it has a `Turn` instead of being left to chance.
+    Sample("unclean_election", (*[None] * 5, True), why="a replica outside the ISR may lead"),
+    Sample("rate_per_s", (), why="each workload declares the rates that it can sustain"),
+    Sample("record_size_bytes", (100, 100, 2000), why="batch sizes vary"),
     Sample("linger_ms", (0.0, 5.0, 100.0), why="both small and large batches occur"),
     Sample("compression", ("none", "lz4"), why="batches are decompressed late"),
-    Sample("topic_partitions", (2, 6), why="both idle and busy partitions occur"),
+    Sample("partitions", (2, 6), why="both idle and busy partitions occur"),
     Sample("producers", (1, 3), why="a partition has one producer session or several"),
 )
 """Sampled for each run. A workload's `search_samples` replace these by name, or add to them."""
@@ -110,104 +108,98 @@ def run_samples(workload: str | None) -> list[Sample]:
     return [sample for sample in by_name.values() if sample.values]
 
 
-def sample_flags(
-    flags: Flags,
-    stream: str,
-    *,
-    clusters: str,
-    cluster: int,
-    kafka: str,
-    preferred: Flags | None = None,
-) -> dict[str, Any]:
-    """Return `flags` with a sampled value for each setting that the user did not set.
+def sample_settings(
+    random: Random, fixed: RunSettings, *, kafka: str, stream: str, cluster: int,
+    preferred: Mapping[str, object],
+) -> RunSettings:  # fmt: skip
+    """Return `fixed` with a sampled value for each setting that it leaves open.
 
     `min_isr` stays below the replication factor, or any outage would stop all writes. The batch
     size is capped at half a log segment.
 
     Args:
-        flags: the user's settings.
-        stream: seeds the settings of this run.
-        clusters: seeds the cluster settings, which several runs share.
+        kafka: the brokers' version.
+        stream: seeds the cluster's settings, which several runs share.
         cluster: the cluster's index, from 0. A search starts few clusters, so they cycle through
             the values instead of choosing independently.
-        kafka: the brokers' version.
-        preferred: by the name of a sampled setting, the value to take instead of a random one.
+        preferred: by the name of a sample, the value to take instead of a random one.
     """
-    version, preferred = _version(kafka), preferred or {}
+    version = _version(kafka)
 
-    def of_cluster(sample: Sample) -> object:
-        value = cycled(sample.values, f"{clusters}/{sample.name}", cluster)
-        return preferred.get(sample.name, value)
+    def of_cluster(samples: Iterable[Sample]) -> dict[str, object]:
+        return {
+            each.name: preferred.get(
+                each.name, cycled(each.values, f"{stream}/{each.name}", cluster)
+            )
+            for each in _supported(samples, version)
+        }
 
-    sampled = {name: value for name, value in flags.items() if value is not None}
-    for sample in _run_samples_for(flags, version):
-        random = Random(f"{stream}/{sample.name}")  # noqa: S311 (seeded on purpose, not a secret)
-        value = sampled.get(sample.name, preferred.get(sample.name, random.choice(sample.values)))
-        sampled |= _with_dependents(sample, value, flags, random, preferred)
-    if flags.get("min_isr") is None:
-        sampled["min_isr"] = min(sampled["min_isr"], max(1, sampled["replication_factor"] - 1))
+    values = fixed.given()
+    for sample in _run_samples_for(fixed, version):
+        value = values.get(sample.name, preferred.get(sample.name, random.choice(sample.values)))
+        values |= _with_dependents(sample, value, fixed, random, preferred)
+    if not fixed.has("min_isr"):
+        values["min_isr"] = min(values["min_isr"], max(1, values["replication_factor"] - 1))
+    config = dict(fixed.get("config") or ())
     # The settings of a user's cluster cannot be changed.
-    is_ours = is_built_in(flags)
-    if is_ours and flags.get("metadata") != "zookeeper":
-        for sample in _supported((*CLUSTER_SAMPLES, _feature_levels(kafka)), version):
-            sampled.setdefault(sample.name, of_cluster(sample))
-    properties = [*sampled.get("broker_config", ())]
-    user_keys = {text.partition("=")[0] for text in properties}
-    for sample in _supported(BROKER_SAMPLES, version) if is_ours else ():
-        if sample.name not in user_keys:
-            properties.append(f"{sample.name}={of_cluster(sample)}")
-    config = dict(text.split("=", 1) for text in properties)
-    if flags.get("batch_size") is None and "log.segment.bytes" in config:
+    if is_built_in(fixed):
+        config = of_cluster(BROKER_SAMPLES) | config
+        if fixed.get("metadata") != "zookeeper":
+            values = of_cluster((*CLUSTER_SAMPLES, _feature_levels(kafka))) | values
+    if not fixed.has("batch_size_bytes") and "log.segment.bytes" in config:
         # Brokers reject a batch that is larger than a segment.
         max_batch_bytes = int(config["log.segment.bytes"]) // 2
-        sampled["batch_size"] = min(max_batch_bytes, Contract().batch_size_bytes)
-    return {**sampled, "broker_config": properties} if properties else sampled
+        values["batch_size_bytes"] = min(max_batch_bytes, Contract().batch_size_bytes)
+    return fixed.replace(**values | {"config": tuple(config.items()) or None})
 
 
 def _with_dependents(
-    sample: Sample, value: object, flags: Flags, random: Random, preferred: Flags
-) -> Flags:
-    """Return a sample's value and those of its `then`; nothing if these conflict with `flags`."""
+    sample: Sample, value: object, fixed: RunSettings, random: Random,
+    preferred: Mapping[str, object],
+) -> dict[str, object]:  # fmt: skip
+    """Return a sample's value and those of its `then`; nothing if these conflict with `fixed`."""
     if value is None or value not in sample.values:
         return {sample.name: value}
-    if any(flags.get(each.name) not in (None, *each.values) for each in sample.then):
+    if any(fixed.get(each.name) not in (None, *each.values) for each in sample.then):
         return {}
-    chosen = {sample.name: value}
+    chosen: dict[str, object] = {sample.name: value}
     for each in sample.then:
-        if flags.get(each.name) is None:
+        if not fixed.has(each.name):
             chosen[each.name] = random.choice(each.values)
             if each.name in preferred and preferred[each.name] in each.values:
                 chosen[each.name] = preferred[each.name]
     return chosen
 
 
-def pair_probabilities(flags: Flags, user_flags: Flags, *, kafka: str) -> dict[str, float]:
-    """Return the probability of each pair of sampled values in `flags`, keyed "a=1 and b=2"."""
+def pair_probabilities(
+    settings: RunSettings, fixed: RunSettings, *, kafka: str
+) -> dict[Hashable, float]:
+    """Return the probability of each pair of the values in `settings` that were sampled."""
     shares = {}
-    for sample in _run_samples_for(user_flags, _version(kafka)):
-        if user_flags.get(sample.name) is None:
-            values, value = sample.values, flags.get(sample.name)
-            shares[f"{sample.name}={value}"] = max(1, values.count(value)) / len(values)
-    return {f"{a} and {b}": shares[a] * shares[b] for a, b in combinations(shares, 2)}
+    for sample in _run_samples_for(settings, _version(kafka)):
+        if not fixed.has(sample.name):
+            values, value = sample.values, settings.get(sample.name)
+            shares[sample.name, value] = max(1, values.count(value)) / len(values)
+    return {(a, b): shares[a] * shares[b] for a, b in combinations(shares, 2)}
 
 
 def _feature_levels(kafka: str) -> Sample:
-    others = [[f"{KRAFT_VERSION}=1"], *earlier_feature_levels(kafka)]
+    others = [((KRAFT_VERSION, 1),), *earlier_feature_levels(kafka)]
     return Sample(
-        "feature",
+        "features",
         (*[None] * len(others), *others),
         why="a cluster has a dynamic quorum, or was upgraded and has kept its feature levels",
         since=FIRST_DYNAMIC_QUORUM,
     )
 
 
-def is_built_in(flags: Flags) -> bool:
-    return not any(map(flags.get, ("compose", "bootstrap", "kubernetes")))
+def is_built_in(settings: RunSettings) -> bool:
+    return not any(map(settings.get, ("compose", "bootstrap", "kubernetes")))
 
 
-def _run_samples_for(flags: Flags, version: tuple[int, ...]) -> list[Sample]:
-    samples = _supported(run_samples(flags.get("workload")), version)
-    return [sample for sample in samples if is_built_in(flags) or not sample.built_in_only]
+def _run_samples_for(settings: RunSettings, version: tuple[int, ...]) -> list[Sample]:
+    samples = _supported(run_samples(settings.workload_name), version)
+    return [sample for sample in samples if is_built_in(settings) or not sample.built_in_only]
 
 
 def _version(kafka: str) -> tuple[int, ...]:

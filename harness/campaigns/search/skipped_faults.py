@@ -1,13 +1,11 @@
 """The faults that a search's runs had to skip, and that it therefore stops choosing."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Any
 
-from harness.campaigns.search.sampled_settings import Flags
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.configuration.descriptions import parse_fault, split_calls
-from harness.core.fault import describe
+from harness.core.settings.record import RunSettings
+from harness.core.support.registry import registered_name
 
 _FAULT_LISTS = ("faults", "dense_faults")
 
@@ -46,27 +44,14 @@ def skipped_faults(results: Collection[ScenarioResult]) -> list[SkippedFault]:
     ]
 
 
-def fault_names(flags: Flags) -> set[str]:
-    """Return the names of the faults that the flags list."""
-    return {_name(fault) for flag in _FAULT_LISTS for fault in _listed(flags, flag)}
+def fault_names(settings: RunSettings) -> set[str]:
+    """Return the names of the faults that the settings list."""
+    return {registered_name(fault) for name in _FAULT_LISTS for fault in settings.get(name) or ()}
 
 
-def without_faults(flags: Flags, names: Collection[str]) -> Flags:
-    """Return the user's flags without these faults, unless a list would become empty."""
-    kept = dict(flags)
-    for flag in _FAULT_LISTS if names else ():
-        faults = _listed(flags, flag)
-        others = [fault for fault in faults if _name(fault) not in names]
-        if 0 < len(others) < len(faults):
-            kept[flag] = ",".join(others) if isinstance(flags[flag], str) else others
-    return kept
-
-
-def _listed(flags: Flags, flag: str) -> Sequence[Any]:
-    """Return the faults of a flag: texts from the command line, or also mappings from a file."""
-    given = flags.get(flag) or ()
-    return split_calls(given) if isinstance(given, str) else given
-
-
-def _name(fault: str | Mapping[str, Any]) -> str:
-    return str(describe(parse_fault(fault))["name"])
+def without_faults(settings: RunSettings, names: Collection[str]) -> RunSettings:
+    """Return the user's settings without these faults, unless a list would become empty."""
+    for name in _FAULT_LISTS:
+        if others := [f for f in settings.get(name) or () if registered_name(f) not in names]:
+            settings = settings.replace(**{name: tuple(others)})
+    return settings

@@ -5,111 +5,128 @@ holds outlast the timeouts of the scenario `search`.
 """
 
 from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass
-from typing import Any
+from dataclasses import replace
 
+from faults.address_change import AddressChange
+from faults.bandwidth import Bandwidth
+from faults.broker_kill import BrokerKill
+from faults.broker_pause import BrokerPause
+from faults.broker_stop import BrokerStop
+from faults.client_link import ClientLink
+from faults.clock_jump import ClockJump
+from faults.corrupt_batch import CorruptBatch
+from faults.crash_at import CrashAt
+from faults.disk_error import DiskError
+from faults.disk_slow import DiskSlow
+from faults.disk_wipe import DiskWipe
+from faults.operations.leader_election import LeaderElection
+from faults.operations.reassign import Reassign
+from faults.partition import Partition
+from faults.power_loss import PowerLoss
+from faults.response_drop import ResponseDrop
+from faults.scheduling.events import IsrGrew, IsrShrank
+from faults.scheduling.targets import (
+    Controller,
+    FollowerOf,
+    IsrDownTo,
+    LeaderOf,
+    Receivers,
+    StandbyController,
+    TransactionCoordinatorOf,
+    WholeIsr,
+)
 from harness.campaigns.search.swarm import Swarm
 from harness.core.errors import UsageError
+from harness.core.event import Event
+from harness.core.fault import Fault, Target
+from harness.core.scenario import After, Step
+from harness.core.settings.record import RUN_TOPIC, RunSettings, settings
 
 _EVENT_S = 20.0
 """How long a step waits for its event."""
 
 
-@dataclass(frozen=True, slots=True)
-class TourStep:
-    """A fault that begins `delay_s` after the event `after`, or after the start of its stop."""
-
-    fault: str
-    target: str
-    hold_s: float
-    _: KW_ONLY
-    after: str = ""
-    delay_s: float = 0.0
+def _step(
+    fault: Fault, target: Target, hold_s: float, *, at_s: float = 0.0, after: Event | None = None
+) -> Step:
+    """Return a step whose `at_s` counts from the start of its stop."""
+    waits = None if after is None else After(event=after, within_s=_EVENT_S)
+    return Step(at_s=at_s, fault=fault, target=target, hold_s=hold_s, after=waits)
 
 
-Tour = Mapping[str, tuple[TourStep, ...]]
+Tour = Mapping[str, tuple[Step, ...]]
 """The stops by name, in order. Each begins when every ISR is full."""
 
+_LEADER, _FOLLOWER = LeaderOf(RUN_TOPIC), FollowerOf(RUN_TOPIC)
+
 STALLED_REPLICATION: Tour = {
-    "cut_off_follower": (TourStep("partition(listener=replication)", "follower_of", 7),),
-    "cut_off_leader": (TourStep("partition(listener=replication)", "leader_of", 12),),
-    "deposed_leader": (TourStep("partition", "leader_of", 10),),
-    "frozen_leader": (TourStep("broker_pause", "leader_of", 5),),
+    "cut_off_follower": (_step(Partition(listener="replication"), _FOLLOWER, 7),),
+    "cut_off_leader": (_step(Partition(listener="replication"), _LEADER, 12),),
+    "deposed_leader": (_step(Partition(), _LEADER, 10),),
+    "frozen_leader": (_step(BrokerPause(), _LEADER, 5),),
 }
 
 NETWORK_AND_QUORUM: Tour = {
-    "election": (TourStep("leader_election", "leader_of", 2),),
-    "lost_responses": (TourStep("response_drop(api=Produce)", "receivers", 3),),
-    "late_retry": (TourStep("client_link(direction=to_client)", "leader_of", 6),),
-    "slow_follower": (TourStep("bandwidth(kbit=200,listener=replication)", "follower_of", 8),),
-    "cut_off_leader": (TourStep("partition(listener=replication)", "leader_of", 8),),
-    "deposed_leader": (TourStep("partition", "leader_of", 10),),
-    "deposed_controller": (TourStep("partition", "controller", 10),),
+    "election": (_step(LeaderElection(), _LEADER, 2),),
+    "lost_responses": (_step(ResponseDrop(api="Produce"), Receivers(), 3),),
+    "late_retry": (_step(ClientLink(direction="to_client"), _LEADER, 6),),
+    "slow_follower": (_step(Bandwidth(kbit=200, listener="replication"), _FOLLOWER, 8),),
+    "cut_off_leader": (_step(Partition(listener="replication"), _LEADER, 8),),
+    "deposed_leader": (_step(Partition(), _LEADER, 10),),
+    "deposed_controller": (_step(Partition(), Controller(), 10),),
     # No election can end until the voter that has missed records has also stood for it.
     "stale_voter": (
-        TourStep("response_drop(api=Vote,every=1)", "receivers", 11),
-        TourStep("broker_pause", "standby_controller", 4, delay_s=0.5),
-        TourStep("broker_pause", "controller", 9, delay_s=3),
+        _step(ResponseDrop(api="Vote", every=1), Receivers(), 11),
+        _step(BrokerPause(), StandbyController(), 4, at_s=0.5),
+        _step(BrokerPause(), Controller(), 9, at_s=3),
     ),
     "restarts": (
-        TourStep("broker_kill", "leader_of", 1),
-        TourStep("broker_stop", "leader_of", 1, after="isr_grew"),
+        _step(BrokerKill(), _LEADER, 1),
+        _step(BrokerStop(), _LEADER, 1, after=IsrGrew(RUN_TOPIC)),
     ),
 }
 
 DISKS_AND_OPERATIONS: Tour = {
     "interrupted_reassignment": (
-        TourStep("reassign(how=add,throttle_kib=16,partitions=6)", "leader_of", 8),
-        TourStep("broker_pause", "leader_of", 6, delay_s=2),
+        _step(Reassign(how="add", throttle_kib=16, partitions=6), _LEADER, 8),
+        _step(BrokerPause(), _LEADER, 6, at_s=2),
     ),
-    "cancelled_reassignment": (TourStep("reassign(how=cancel)", "leader_of", 3),),
-    "clock": (TourStep("clock_jump(by_s=2)", "leader_of", 1),),
-    "slow_disk": (TourStep("disk_slow", "leader_of", 3),),
+    "cancelled_reassignment": (_step(Reassign(how="cancel"), _LEADER, 3),),
+    "clock": (_step(ClockJump(by_s=2), _LEADER, 1),),
+    "slow_disk": (_step(DiskSlow(), _LEADER, 3),),
     "stale_replica": (
-        TourStep("broker_pause", "follower_of", 7),
-        TourStep("broker_pause", "whole_isr", 8, delay_s=6),
+        _step(BrokerPause(), _FOLLOWER, 7),
+        _step(BrokerPause(), WholeIsr(RUN_TOPIC), 8, at_s=6),
     ),
-    "new_address": (TourStep("address_change", "leader_of", 1),),
+    "new_address": (_step(AddressChange(), _LEADER, 1),),
     # The stops that can excuse a loss come last.
     "last_in_sync": (
-        TourStep("broker_pause", "isr_down_to(1)", 14),
-        TourStep("power_loss", "leader_of", 1, after="isr_shrank(replicas=1)"),
+        _step(BrokerPause(), IsrDownTo(replicas=1, topic=RUN_TOPIC), 14),
+        _step(PowerLoss(), _LEADER, 1, after=IsrShrank(RUN_TOPIC, replicas=1)),
     ),
-    "failed_disk": (TourStep("disk_error", "leader_of", 4),),
-    "empty_disk": (TourStep("disk_wipe", "follower_of", 1),),
-    "corrupt_log": (TourStep("corrupt_batch", "follower_of", 1),),
+    "failed_disk": (_step(DiskError(), _LEADER, 4),),
+    "empty_disk": (_step(DiskWipe(), _FOLLOWER, 1),),
+    "corrupt_log": (_step(CorruptBatch(), _FOLLOWER, 1),),
 }
 
 LAST_EPOCH: Tour = {
-    "last_epoch": (TourStep("crash_at(last_epoch_prepared)", "transaction_coordinator_of", 35),),
+    "last_epoch": (_step(CrashAt(point="last_epoch_prepared"), TransactionCoordinatorOf(), 35),),
 }
 
 
-def tour_flags(tour: Tour, swarm: Swarm) -> dict[str, Any]:
-    """Return the flags `steps` and `duration` for the stops whose steps are all possible.
-
-    Raises:
-        UsageError: there is no such stop.
-    """
-    steps: list[dict[str, Any]] = []
+def tour_settings(tour: Tour, swarm: Swarm) -> RunSettings:
+    """Return the steps and duration of the possible stops. Raises UsageError if there is none."""
+    steps: list[Step] = []
     at_s = 0.0
     for name, stop in tour.items():
         if all(_is_possible(step, swarm) for step in stop):
-            steps += [_planned(step, name, at_s) for step in stop]
-            at_s += max(step.delay_s + step.hold_s for step in stop)
+            steps += [replace(step, at_s=at_s + step.at_s, pattern=name) for step in stop]
+            at_s += max(step.at_s + step.hold_s for step in stop)
     if not steps:
         raise UsageError("This cluster or machine lacks the faults of the tour.")
-    return {"steps": steps, "duration": f"{at_s:g}s"}
+    return settings(steps=tuple(steps), duration_s=at_s)
 
 
-def _is_possible(step: TourStep, swarm: Swarm) -> bool:
-    has_target = step.target != "standby_controller" or len(swarm.scenario.cluster.voter_ids) > 1
+def _is_possible(step: Step, swarm: Swarm) -> bool:
+    has_target = step.target != StandbyController() or len(swarm.scenario.cluster.voter_ids) > 1
     return has_target and swarm.can_inject(step.fault)
-
-
-def _planned(step: TourStep, stop: str, at_s: float) -> dict[str, Any]:
-    after = {"event": step.after, "delay_s": step.delay_s, "within_s": _EVENT_S}
-    when = {"at_s": at_s, "after": after} if step.after else {"at_s": at_s + step.delay_s}
-    return {
-        "fault": step.fault, "target": step.target, "hold_s": step.hold_s, "pattern": stop, **when,
-    }  # fmt: skip

@@ -21,14 +21,13 @@ from harness.campaigns.shared.jobs import Jobs
 from harness.campaigns.shared.resume import (
     NothingToResume,
     Settings,
-    default_kafka_of,
     has_settings,
 )
 from harness.campaigns.shared.shard import WHOLE, Shard
-from harness.campaigns.shared.stored_passwords import with_placeholders
 from harness.campaigns.shared.verification_queue import Interpret, VerificationQueue
 from harness.cluster.docker import cleanup
 from harness.cluster.pool import ClusterPool
+from harness.configuration.upgrade import upgrade_campaign, upgrade_result
 from harness.core.errors import (
     ClusterBroken,
     EnvironmentBroken,
@@ -37,6 +36,7 @@ from harness.core.errors import (
     NoSpace,
     UsageError,
 )
+from harness.core.settings.record import FORMAT
 from harness.core.support.progress import Progress
 from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import StopOf, pause
@@ -192,8 +192,8 @@ class Session:
 def with_own_default_kafka(session: Session, start: Callable[[Session], T]) -> T:
     """Start a campaign, or resume it with the default Kafka version that it was started with."""
     folders = campaigns_in(session.store, "*") if session.resume else []
-    defaults = dict.fromkeys(default_kafka_of(stored_settings(folder)) for folder in folders)
-    *newer, oldest = list(defaults) or [DEFAULT_KAFKA]
+    defaults = dict.fromkeys(stored_settings(each).get("default_kafka") for each in folders)
+    *newer, oldest = list(filter(None, defaults)) or [DEFAULT_KAFKA]
     for version in newer:
         with suppress(NothingToResume):
             return start(replace(session, default_kafka=version))
@@ -217,7 +217,7 @@ def open_folder(
         UsageError: the store is not writable, or nothing can be resumed.
         HealFailed: something that a killed process left could not be removed.
     """
-    store = session.store.resolve()
+    store, asked = session.store.resolve(), {**asked, "format": FORMAT}
     if session.resume:
         wanted = comparable(asked)
         for folder in campaigns_in(store, name):
@@ -248,7 +248,7 @@ def campaigns_in(store: Path, name: str) -> list[Path]:
 
 def stored_settings(folder: Path) -> dict[str, Any]:
     """Return a campaign's stored settings."""
-    return dict(with_placeholders(read_object(folder / _SETTINGS)))
+    return upgrade_campaign(read_object(folder / _SETTINGS))
 
 
 def runs_in(folder: Path) -> frozenset[str]:
@@ -258,7 +258,7 @@ def runs_in(folder: Path) -> frozenset[str]:
 
 def executed_in(folder: Path) -> list[dict[str, Any]]:
     """Return the settings of the cells that a campaign has executed, including stopped ones."""
-    return [with_placeholders(line["settings"]) for line in read_lines(folder / EXECUTED)]
+    return [upgrade_result(line)["settings"] for line in read_lines(folder / EXECUTED)]
 
 
 def _remove_leftovers(folder: Path, session: Session) -> None:
@@ -387,6 +387,7 @@ class _Runs(Generic[R, S]):
             info, _ = salvage_info(outcome.meta())
             self._budget.startups_s.append(info.startup_s)
             executed = {
+                "format": FORMAT,
                 "settings": cell.settings,
                 "run": outcome.name,
                 "seconds": round(job.seconds, 1),
@@ -486,7 +487,7 @@ def key_of(settings: Mapping[str, Any]) -> str:
 
 def _reopen(path: Path) -> tuple[list[dict[str, Any]], Journal[Mapping[str, Any]]]:
     """Return the lines of a JSON lines file and a journal for appending; drop a partial line."""
-    documents = [with_placeholders(line) for line in read_lines(path)]
+    documents = [upgrade_result(line) for line in read_lines(path)]
     lines = (json.dumps(each, sort_keys=True, ensure_ascii=False) for each in documents)
     write_atomically(path, "".join(f"{line}\n" for line in lines))
     return documents, Journal(path)

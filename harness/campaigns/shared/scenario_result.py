@@ -12,11 +12,13 @@ from harness.campaigns.shared.pages import tally
 from harness.campaigns.shared.preceding_step import PrecedingStep, preceding_steps
 from harness.campaigns.shared.single_run import RunResult
 from harness.configuration.field_values import read_dataclass
+from harness.configuration.upgrade import upgrade_result
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
 from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist, with_all_cases
+from harness.core.settings.record import FORMAT
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.faults import read_faults
@@ -199,6 +201,7 @@ class ScenarioResult:
         """Return the result as a JSON object."""
         return {
             "schema": SCHEMA,
+            "format": FORMAT,
             **asdict(self),
             "verdict": self.verdict.name,
             "fingerprints": [each.document() for each in self.fingerprints],
@@ -233,7 +236,7 @@ class ScenarioResult:
     def read(cls, document: Mapping[str, Any]) -> "ScenarioResult":
         """Parse a line of runs.jsonl or nights.jsonl, or raise `HistoryUnreadable`."""
         verdict = Verdict.__members__.get(str(document.get("verdict")))
-        result = read_dataclass(cls, {**document, "verdict": verdict})
+        result = read_dataclass(cls, {**upgrade_result(document), "verdict": verdict})
         if "reason_codes" in document:
             return result
         forbidden = {fingerprint.anomaly for fingerprint in result.fingerprints}

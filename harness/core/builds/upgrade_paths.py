@@ -82,11 +82,8 @@ def protocol_of(kafka: str, features: Mapping[str, int]) -> str:
     return protocol
 
 
-def earlier_feature_levels(kafka: str) -> list[list[str]]:
+def earlier_feature_levels(kafka: str) -> list[tuple[tuple[str, int], ...]]:
     """Return the values of `--feature` with which a version acts like each earlier release."""
-    flags = [
-        f"{name}={level}"
-        for release, (name, level) in _WITHOUT_FEATURES
-        if numbers(kafka)[:2] > numbers(release)[:2]
-    ]
-    return [flags[: count + 1] for count in range(len(flags))]
+    version = numbers(kafka)[:2]
+    levels = [level for release, level in _WITHOUT_FEATURES if version > numbers(release)[:2]]
+    return [tuple(levels[: count + 1]) for count in range(len(levels))]

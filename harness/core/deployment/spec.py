@@ -9,8 +9,9 @@ from typing import Literal
 from harness.core.builds.distribution import Distribution, read_distribution
 from harness.core.builds.patch import KafkaPatch, patch_suffix, read_patch
 from harness.core.deployment.backends import Backend, backend_of, backend_of_pods
-from harness.core.deployment.pods import IN_CLUSTER, PodFacts
+from harness.core.deployment.pods import CONSENT_LABEL, IN_CLUSTER, PodFacts
 from harness.core.errors import UsageError
+from harness.core.settings.declaration import setting
 from harness.core.version import (
     DEFAULT_KAFKA,
     FIRST_FEATURE_FLAGS,
@@ -103,9 +104,7 @@ class ClusterSpec:
 
     Attributes:
         kafka: the Apache Kafka version, as on Maven Central; with `kafka_dist`, the build's label.
-        kafka_dist: a release tarball or a folder of jars to run instead.
         kafka_dist_sha512: its checksum. If None, the build is read, which sets this and `kafka`.
-        kafka_patch: a jar whose classes the nodes load instead of those of the release or build.
         kafka_patch_sha512: its checksum. If None, the jar is read. `kafka` ends with its start.
         upgrade_to: a version, or the path of a build, to install beside it for `upgrade`.
         upgrade_patch: a jar that patches `upgrade_to`.
@@ -113,20 +112,12 @@ class ClusterSpec:
         controllers: isolated KRaft controllers, with node ids from 101; 0 means combined mode, with
             up to three brokers as voters. In ZooKeeper mode: extra brokers that hold no replicas
             and start first, so that one of them becomes the controller.
-        metadata: None means KRaft from 3.3, and ZooKeeper before.
-        features: feature levels to format a KRaft log directory with. `kraft.version=1` makes the
-            quorum dynamic.
         config: extra broker properties; each is read back from the running broker.
         tiered: give the brokers Kafka's `LocalTieredStorage`, on a shared volume.
         tuned: use the class-data archive and the JVM flags for small machines.
         security: the protocol of the client listener. Built-in brokers replicate in plaintext.
-        client_config: a file of client security properties, for a cluster that is not built in.
-        image: a custom broker image.
         compose: a custom Compose file, or several to merge in order. `kafka` is "unknown" until a
             broker reports its version, and `brokers` comes from the file.
-        compose_cluster: any Kafka service of the cluster to use, if the files have several.
-        compose_services: services to start although the cluster does not depend on them.
-        compose_egress: services that may connect to addresses outside the run's networks.
         app_service, app_instances: a service of `compose` that is the application under test, and
             its number of instances. The workload sets them.
         app_hosts, app_endpoint: the hosts that the run calls for the application, and the host name
@@ -136,75 +127,128 @@ class ClusterSpec:
             taken on trust, and `brokers` is set after connecting.
         kubernetes: `NAMESPACE/NAME` of a Strimzi `Kafka` or a StatefulSet. Nothing is started, and
             `kafka`, `brokers`, `controllers` and `pods` are read from it.
-        kube_context: the context of the kubeconfig, or "in-cluster" for a pod's service account.
-        allow_other_topics: use it although it has topics that the run did not create.
-        agent_image, agent_namespace: the fault agent's image for privileged pods, and their place.
-        log_dirs: the number of log directories of each broker.
-        disk_mib: put each log directory on a file system of this size on a loop device, as disk
-            faults need. With 0 they are plain directories, unless a scenario has such a fault.
         racks: spread the brokers over this many racks, named a, b, c, …, and let consumers with a
             `client.rack` fetch from the replica in it (KIP-392). 0 means no racks.
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         samples_replicas: record each replica's offsets inside its JVM, as most invariants need.
-        coverage: record which of Kafka's methods the nodes execute, with JaCoCo.
-        port: the port of broker 1 on localhost, followed by those of the others. With 0, they get
-            free ones.
-        cgroup_access: has no effect; the fault agent can always mount the cgroups.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
     """
 
-    kafka: str = DEFAULT_KAFKA
-    kafka_dist: str | None = None
+    kafka: str = setting(DEFAULT_KAFKA, "Apache Kafka version.")
+    kafka_dist: str | None = setting(
+        None, "Run this Kafka build: a release tarball (.tgz) or a folder of jars.", "PATH"
+    )
+    kafka_patch: str | None = setting(
+        None, "Load the classes in this jar instead of Kafka's own.", "JAR"
+    )
+    coverage: bool = setting(
+        False, "Report which methods of Kafka, and of a patch, the brokers execute."
+    )
+    image: str | None = setting(None, "Broker image to use instead of the built-in one.")
+    compose: str | tuple[str, ...] | None = setting(
+        None,
+        "Start the cluster from this Compose file. Repeat it to merge several files.",
+        syntax="files",
+    )
+    compose_cluster: str | None = setting(
+        None, "A broker service of the cluster to use, if the Compose file has several."
+    )
+    compose_services: tuple[str, ...] = setting(
+        (),
+        "Also start this Compose service, such as a UI. Repeatable.",
+        name="compose_service",
+        syntax="names",
+    )
+    compose_egress: tuple[str, ...] = setting(
+        (),
+        "Let this Compose service connect outside the run's networks. Repeatable.",
+        syntax="names",
+    )
+    bootstrap: str | None = setting(
+        None,
+        "Use running brokers outside Docker: host:port,…. Nothing is started, and the only "
+        "available fault is own_command, which runs your commands.",
+        "HOST:PORT,…",
+    )
+    kubernetes: str | None = setting(
+        None,
+        "Use this Strimzi Kafka or StatefulSet, which must have the label "
+        f"{CONSENT_LABEL}=true. Nothing is started.",
+        "NAMESPACE/NAME",
+    )
+    kube_context: str | None = setting(
+        None,
+        f"The kubeconfig's context for --kubernetes, or {IN_CLUSTER}. No default.",
+        "NAME",
+        name="context",
+    )
+    allow_other_topics: bool = setting(
+        False, "Use the cluster of --kubernetes although it has other topics."
+    )
+    agent_image: str | None = setting(
+        None,
+        "Run the fault agent from this image in privileged pods, for network faults, GC pauses "
+        "and brokers that stay down.",
+        "IMAGE",
+    )
+    agent_namespace: str = setting(DEFAULT_AGENT_NAMESPACE, "The namespace of those pods.", "NAME")
+    brokers: int = setting(3, "Number of brokers, 1 to 9.")
+    controllers: int = setting(
+        0, "Number of isolated controllers; 0 runs brokers in combined mode."
+    )
+    metadata: Metadata | None = setting(None, "Metadata mode. Default: KRaft on 3.3 and later.")
+    features: tuple[tuple[str, int], ...] = setting(
+        (),
+        "Feature NAME=LEVEL for formatting KRaft storage. kraft.version=1 makes the quorum "
+        "dynamic. Repeatable.",
+        name="feature",
+    )
+    racks: int = setting(0, "Spread the brokers over this many racks, named a, b, c, ….")
+    port: int = setting(
+        0,
+        "Publish broker 1 at this port of localhost, and the others at the next ones. With 0, "
+        "free ports are chosen.",
+    )
+    heap_mib: int = setting(256, "Heap size of each JVM in MiB.")
+    log_dirs: int = setting(1, "Number of log directories of each broker, 1 to 8.")
+    disk_mib: int = setting(
+        0,
+        "Put each log directory on a loop device with a file system of this size in MiB. Default: "
+        "2048 with a disk fault, otherwise plain directories.",
+    )
+    security: Security = setting("plaintext", "The clients' security.protocol.")
+    sasl: Sasl = setting(
+        "scram-sha-512",
+        "The clients' sasl.mechanism, if --security uses SASL.",
+    )
+    client_config: str | None = setting(
+        None, "Kafka client security settings (client.properties), for a cluster of your own."
+    )
+    config: tuple[tuple[str, str], ...] = setting(
+        (), "Broker property KEY=VALUE. Repeatable.", name="broker_config"
+    )
     kafka_dist_sha512: str | None = None
-    kafka_patch: str | None = None
     kafka_patch_sha512: str | None = None
     upgrade_to: str | None = None
     upgrade_patch: str | None = None
-    brokers: int = 3
-    controllers: int = 0
-    metadata: Metadata | None = None
-    features: tuple[tuple[str, int], ...] = ()
-    heap_mib: int = 256
-    config: tuple[tuple[str, str], ...] = ()
     tiered: bool = False
     tuned: bool = True
-    security: Security = "plaintext"
-    sasl: Sasl = "scram-sha-512"
-    client_config: str | None = None
-    image: str | None = None
-    compose: str | tuple[str, ...] | None = None
-    compose_cluster: str | None = None
-    compose_services: tuple[str, ...] = ()
-    bootstrap: str | None = None
-    log_dirs: int = 1
-    disk_mib: int = 0
-    racks: int = 0
     spare_brokers: int = 0
     fake_clock: bool = False
-    cgroup_access: bool = False
     internal_tls: tuple[str, ...] = ()
     native: bool = False
     app_service: str | None = None
     app_instances: int = 0
-    compose_egress: tuple[str, ...] = ()
     replaces_kafka: bool = False
     app_hosts: tuple[str, ...] = ()
     app_endpoint: str | None = None
     samples_replicas: bool = True
-    coverage: bool = False
-    port: int = 0
-    kubernetes: str | None = None
-    kube_context: str | None = None
-    allow_other_topics: bool = False
-    agent_image: str | None = None
-    agent_namespace: str = DEFAULT_AGENT_NAMESPACE
     pods: PodFacts | None = None
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
-            # One file is a string, as in the run folders of earlier releases.
             files = tuple(map(str, self.compose))
             object.__setattr__(self, "compose", files[0] if len(files) == 1 else files or None)
         self._reject_kubernetes()

@@ -16,7 +16,6 @@ import fault_agent
 from faults.partition import Partition
 from faults.scheduling.targets import RandomBroker
 from harness.configuration.fault_requirements import with_supported_faults
-from harness.configuration.overrides import Overrides, configure
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.fault import FAULTS
@@ -24,6 +23,7 @@ from harness.core.schedule import Mix
 from harness.journals.run_dir import Journal
 from harness.provision.agent_check import summarize_checks
 from harness.run.injector import Header, Injector
+from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
 
@@ -104,7 +104,7 @@ from fault_agent import leases, program, registry, watch
 from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.configuration.fault_reference import updated_page
-from harness.configuration.overrides import Overrides, configure
+from tests.scenarios import configured
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import UsageError
 from harness.journals.run_dir import Journal
@@ -114,10 +114,10 @@ leases.FOLDER = folder / "run"
 ballast, victims, results = folder / "ballast", [Broker(1, "broker-1")], {}
 faults_flag = (f"ballast(path={ballast})",)
 try:
-    configure("mixed", Overrides(faults=faults_flag, cluster={"brokers": 2}))
+    configured("mixed", faults=faults_flag, cluster={"brokers": 2})
 except UsageError as error:
     results["rejected"] = str(error)
-scenario = configure("mixed", Overrides(faults=faults_flag))
+scenario = configured("mixed", faults=faults_flag)
 (fault,) = scenario.schedule.faults
 
 cluster = DockerCluster.__new__(DockerCluster)
@@ -218,7 +218,7 @@ def test_an_unsupported_fault_in_a_script_is_rejected():
     step = {"at_s": 1, "fault": fault, "target": "random", "hold_s": 1}
 
     with pytest.raises(UsageError, match=r"no nodes \[7\]"):
-        configure("mixed", Overrides(steps=(step,)))
+        configured("mixed", steps=(step,))
 
 
 def test_an_unsupported_fault_is_not_injected_into_a_running_cluster(tmp_path):

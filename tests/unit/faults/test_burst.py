@@ -7,7 +7,6 @@ from itertools import pairwise
 import pytest
 
 from faults.operations.burst import Burst
-from harness.cli.settings import scenario_of
 from harness.core.cluster import Lease
 from harness.core.coordinators import OFFSETS_TOPIC
 from harness.core.errors import ClusterBroken, KafkaChaosError, UsageError
@@ -18,6 +17,7 @@ from harness.journals.run_dir import read_lines
 from harness.operations.operation import HOST, OperationHost
 from harness.run.app.applicability import why_untried
 from harness.run.nemesis import plan
+from tests.scenarios import scenario_of
 from tests.unit.fake_operations import operated
 
 pytestmark = pytest.mark.usefixtures("instant_time")

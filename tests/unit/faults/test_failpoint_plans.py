@@ -15,14 +15,13 @@ from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.configuration.descriptions import parse_fault, parse_step
 from harness.configuration.failpoint_file import read_failpoints
 from harness.configuration.fault_reference import updated_page
-from harness.configuration.overrides import Overrides, configure
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import brief
 from harness.core.schedule import Script
 from harness.run.nemesis import plan, plan_json
-from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
+from tests.scenarios import configured, document_of
 
 PAGE = ROOT / "docs/reference/failpoints.md"
 POINTS = built_in_failpoints()
@@ -38,8 +37,7 @@ def documented(name):
 
 
 def steps_of(*faults, scenario="mixed", **overrides):
-    configured = configure(scenario, Overrides(faults=faults, duration_s=1200, **overrides))
-    return plan(configured, 1)
+    return plan(configured(scenario, faults=faults, duration_s=1200, **overrides), 1)
 
 
 def points_of(*faults, **overrides):
@@ -55,7 +53,7 @@ def points_of(*faults, **overrides):
     ],
 )
 def test_kafka_moves_no_leader_away_from_the_failpoints_of_a_mix(fault, own, expected):
-    scenario = configure("search", Overrides(faults=(fault,), cluster={"config": own}))
+    scenario = configured("search", faults=(fault,), cluster={"config": own})
 
     assert dict(scenario.cluster.config).get("auto.leader.rebalance.enable") == expected
 
@@ -133,7 +131,7 @@ def test_the_user_s_targets_are_kept():
 
 
 def test_a_plan_resolves_to_itself():
-    scenario = configure("mixed", Overrides(faults=ALL, duration_s=300))
+    scenario = configured("mixed", faults=ALL, duration_s=300)
     steps = plan(scenario, 3)
 
     assert plan(replace(scenario, schedule=Script(script=steps)), 4) == steps
@@ -141,9 +139,11 @@ def test_a_plan_resolves_to_itself():
 
 @pytest.mark.parametrize(("own", "expected"), [((), "3000"), ((("log.roll.ms", "9"),), "9")])
 def test_a_point_adds_the_broker_properties_that_it_needs(own, expected):
-    overrides = Overrides(faults=("crash_at(segment_roll)",), cluster={"config": own})
+    overrides = dict(faults=("crash_at(segment_roll)",), cluster={"config": own})
 
-    assert dict(cluster_to_start(configure("mixed", overrides)).config)["log.roll.ms"] == expected
+    assert (
+        dict(cluster_to_start(configured("mixed", **overrides)).config)["log.roll.ms"] == expected
+    )
 
 
 @pytest.mark.parametrize(
@@ -170,14 +170,14 @@ def test_a_custom_point_survives_the_deletion_of_its_file(tmp_path):
     path = tmp_path / "points.yaml"
     path.write_text(documented("points.yaml"))
     text = f"pause_at(before_isr_shrink, file={path})"
-    scenario = configure("mixed", Overrides(faults=(text,)))
+    scenario = configured("mixed", faults=(text,))
     steps, definition = plan(scenario, 1), read_failpoints(path)["before_isr_shrink"]
     path.unlink()
     shrunk = tmp_path / "shrunk.yaml"
     shrunk.write_text(scenario_text(replace(scenario, schedule=Script(script=steps)), 1))
 
-    stored = json.loads(json.dumps(settings_of(scenario)))["faults"]
-    assert plan(configure("mixed", Overrides(faults=tuple(stored))), 1) == steps
+    stored = document_of(scenario)["faults"]["faults"]
+    assert plan(configured("mixed", faults=tuple(stored)), 1) == steps
     assert tuple(map(parse_step, json.loads(plan_json(scenario, 1))["steps"])) == steps
     assert tuple(map(parse_step, read_scenario_file(shrunk).steps)) == steps
     assert brief(steps[0].fault) == f"pause_at(before_isr_shrink, file={path})"

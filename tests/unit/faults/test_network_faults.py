@@ -17,7 +17,6 @@ from faults.packet_loss import PacketLoss
 from faults.partition import Partition
 from faults.support.partition_shapes import shaped_pairs
 from harness.configuration.descriptions import call, parse_fault
-from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Answer, Broker, Lease, NodeLayout
 from harness.core.deployment.needs import cluster_to_start, doctor_checks
 from harness.core.deployment.spec import ClusterSpec
@@ -27,6 +26,7 @@ from harness.provision import agent_check
 from harness.provision.templates import agent_rights
 from harness.run.overlaps import can_overlap
 from tests.parsed import parse_faults
+from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 
 pytestmark = pytest.mark.usefixtures("instant_time")
@@ -275,13 +275,13 @@ def test_a_number_is_named_where_its_position_would_mislead():
 )
 def test_invalid_settings_are_rejected_before_the_start(fault, cluster, message):
     with pytest.raises(UsageError, match=message):
-        configure("mixed", Overrides(faults=(fault,), cluster=cluster))
+        configured("mixed", faults=(fault,), cluster=cluster)
 
 
 def test_only_runs_with_these_faults_change_the_cluster_and_check_the_machine():
-    default = configure("mixed", Overrides())
+    default = configured("mixed")
     names = ("latency", "packet_loss", "bandwidth", "cpu_limit", "clock_jump", "address_change")
-    chosen = configure("mixed", Overrides(faults=names))
+    chosen = configured("mixed", faults=names)
 
     assert (cluster_to_start(default), doctor_checks(default)) == (default.cluster, set())
     assert cluster_to_start(chosen).fake_clock

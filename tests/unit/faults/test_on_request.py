@@ -7,13 +7,13 @@ import pytest
 
 from faults.scheduling.events import FaultHit
 from faults.scheduling.targets import AllBrokers, LastHit
-from harness.cli.settings import scenario_of
 from harness.core.errors import UsageError
 from harness.core.event import Awaited
 from harness.core.fault import Evidence, FaultTraits, brief
 from harness.core.hit import Hit, hit_details
 from harness.core.scenario import After, Step
 from harness.run.nemesis import plan
+from tests.scenarios import scenario_of
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.harness.run.test_nemesis import Recorded, _journal, run
 

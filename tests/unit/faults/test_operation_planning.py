@@ -20,7 +20,6 @@ from harness.cluster.operation_undo import BrokerProcess, UndoRequest, undo
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.kafka_python import client_config, conflicting
-from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
@@ -36,6 +35,7 @@ from harness.run.nemesis import Nemesis, plan
 from harness.run.operation_hosting import host_operations
 from harness.run.runner import with_added_partitions
 from harness.security.access import Access
+from tests.scenarios import configured
 from tests.unit.fake_operations import operated
 
 KILLS = Mix(faults=(BrokerKill(),), targets=(LeaderOf("orders"),))
@@ -81,7 +81,7 @@ OUTSIDE = {"bootstrap": "127.0.0.1:1"}
 )
 def test_an_impossible_operation_is_rejected_before_the_start(fault, settings, message):
     with pytest.raises(UsageError, match=message):
-        plan(configure("mixed", Overrides(faults=(fault,), **settings)), 1)
+        plan(configured("mixed", faults=(fault,), **settings), 1)
 
 
 @dataclass(frozen=True)

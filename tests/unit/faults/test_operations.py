@@ -15,7 +15,6 @@ from faults.operations.log_dir_move import LogDirMove
 from faults.operations.reassign import Reassign
 from faults.operations.topic_recreate import TopicRecreate
 from faults.operations.voter_change import VoterChange
-from harness.cli.settings import scenario_of
 from harness.core.changes import Change
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken, KafkaChaosError, UsageError
@@ -24,6 +23,7 @@ from harness.journals.run_dir import read_lines
 from harness.operations import change_checks, operation
 from harness.operations.operation import HOST, OperationHost
 from harness.run.nemesis import plan
+from tests.scenarios import scenario_of
 from tests.unit.fake_operations import RecordedGuard, operated
 
 LEASE = Lease(fault_id="1", hold_s=5.0, limit_s=35.0)

@@ -46,7 +46,6 @@ from faults.scheduling.targets import (
     TwoFollowers,
     WholeIsr,
 )
-from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, Target, describe
 from harness.core.pattern import PATTERNS, Alone, Deck, Pattern, fitting
@@ -54,6 +53,7 @@ from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix
 from harness.run.nemesis import plan
 from harness.run.pending_steps import opens_pattern
+from tests.scenarios import configured
 
 FAULTS: tuple[Fault, ...] = (BrokerKill(), BrokerStop(), Partition())
 TARGETS = (LeaderOf("orders", 0), LeaderOf("orders", 1), Controller(), RandomBroker())
@@ -201,17 +201,17 @@ def test_only_kills_make_stale_leaders() -> None:
 
 @pytest.mark.parametrize("is_unclean", [True, False])
 def test_stale_leaders_come_first_or_never_as_the_contract_says(is_unclean: bool) -> None:
-    asked = Overrides(contract={"unclean_election": is_unclean}, duration_s=1200)
+    asked = dict(contract={"unclean_election": is_unclean}, duration_s=1200)
 
     for seed in range(5):
-        dealt = [step.pattern for step in plan(configure("search", asked), seed)]
+        dealt = [step.pattern for step in plan(configured("search", **asked), seed)]
 
         assert dealt[0] == "stale_leader" if is_unclean else "stale_leader" not in dealt
 
 
 def test_stale_leaders_alone_are_refused_where_elections_are_clean() -> None:
     with pytest.raises(UsageError, match=r"No pattern \(stale_leader\).*unclean election off"):
-        configure("search", Overrides(patterns=("stale_leader",)))
+        configured("search", patterns=("stale_leader",))
 
 
 def test_crashes_and_losses_of_power_are_sampled_more_often() -> None:

@@ -8,9 +8,9 @@ import yaml
 
 from faults.scheduling.racks import Rack
 from harness.cluster.docker.topology import render
-from harness.configuration.overrides import Overrides, configure
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from workloads.clients.fetch_sources import FetchSources
 
@@ -61,7 +61,7 @@ def test_the_target_is_one_whole_rack():
 )
 def test_impossible_racks_are_rejected(cluster, target, message):
     with pytest.raises(UsageError, match=message):
-        configure("mixed", Overrides(cluster=cluster, targets=(target,)))
+        configured("mixed", cluster=cluster, targets=(target,))
 
 
 def test_a_source_is_reported_once_it_has_served_records():

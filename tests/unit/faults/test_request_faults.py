@@ -14,7 +14,7 @@ from harness.campaigns.narrowing.shrink import _with_steps
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile
-from harness.configuration.overrides import Overrides, configure, repeated
+from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -23,11 +23,12 @@ from harness.core.kafka.apis import api_key
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan
-from harness.run.scenario_run import settings_of
+from tests import scenarios
+from tests.scenarios import document_of
 
 
 def configured(*faults, **overrides):
-    return configure("mixed", Overrides(faults=faults, **overrides))
+    return scenarios.configured("mixed", faults=faults, **overrides)
 
 
 def test_api_keys_are_kafkas():
@@ -140,7 +141,7 @@ EVERY_FAULT = (
 
 def test_again_repeats_the_apis_and_seeds_that_the_seed_chose(tmp_path):
     scenario = configured(*EVERY_FAULT, duration_s=300)
-    stored = {"schema": 1, "scenario": "mixed", "seed": 5, "settings": settings_of(scenario)}
+    stored = {"schema": 1, "scenario": "mixed", "seed": 5, "settings": document_of(scenario)}
     (tmp_path / "run.json").write_text(json.dumps(stored))
 
     again, seed = repeated(RunDir(tmp_path))
@@ -156,11 +157,11 @@ def test_a_shrunk_run_is_a_scenario_file_with_the_same_steps_under_any_seed(tmp_
     steps = read_scenario_file(tmp_path / "shrunk.yaml").steps
 
     assert len({type(step.fault) for step in plan(shrunk, 5)}) == len(EVERY_FAULT)
-    assert plan(configure("mixed", Overrides(steps=steps, duration_s=300)), 6) == plan(shrunk, 5)
+    assert plan(scenarios.configured("mixed", steps=steps, duration_s=300), 6) == plan(shrunk, 5)
 
 
 def test_up_hits_every_api_because_its_clients_are_unknown():
-    scenario = configure("up", Overrides(faults=("response_drop",), duration_s=60))
+    scenario = scenarios.configured("up", faults=("response_drop",), duration_s=60)
 
     assert {(s.fault.api, s.target) for s in plan(scenario, 1)} == {(None, Receivers())}
 

@@ -10,12 +10,12 @@ from fault_agent.arguments import call
 from faults.operations.rolling_restart import RollingRestart
 from faults.operations.upgrade import Upgrade
 from faults.support.node_version import version_of
-from harness.configuration.overrides import Overrides, configure
 from harness.core.changes import FeatureLevels
 from harness.core.cluster import Lease
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured
 from tests.unit.fake_operations import FakeOperations, OperatedCluster
 
 PROTOCOL, FORMAT = "inter.broker.protocol.version", "log.message.format.version"
@@ -172,14 +172,14 @@ def test_a_cluster_with_one_version_is_not_touched(tmp_path):
 )
 def test_an_unsupported_upgrade_is_rejected_before_the_start(cluster, faults, message):
     with pytest.raises(UsageError, match=message):
-        configure("mixed", Overrides(cluster=cluster, faults=tuple(faults)))
+        configured("mixed", cluster=cluster, faults=tuple(faults))
 
 
 @pytest.mark.parametrize(
     ("old", "new"), [("2.4.0", "3.9.1"), ("2.3.1", "3.5.2"), ("3.3.2", "4.4.0")]
 )
 def test_a_supported_upgrade_installs_both_versions(old, new):
-    scenario = configure("mixed", Overrides(cluster={"kafka": old}, faults=(f"upgrade({new})",)))
+    scenario = configured("mixed", cluster={"kafka": old}, faults=(f"upgrade({new})",))
 
     assert ScenarioRun(scenario).cluster == replace(scenario.cluster, upgrade_to=new)
 

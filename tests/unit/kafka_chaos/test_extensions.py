@@ -11,7 +11,6 @@ from typer.testing import CliRunner
 
 from harness.cli.main import app
 from harness.configuration.descriptions import parse_fault
-from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Broker
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, TARGETS
@@ -22,6 +21,7 @@ from harness.journals.run_dir import Journal, RunDir
 from harness.lab.claim import CLAIMS
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan_json
+from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.contracts import rule_sets
@@ -237,8 +237,8 @@ def test_their_scenario_is_planned_with_their_fault_and_their_target() -> None:
 
 
 def test_a_custom_fault_and_workload_run_in_a_built_in_scenario() -> None:
-    scenario = configure(
-        "mixed", Overrides(faults=("lost_host(times=2)", "broker_kill"), workload_name="trickle")
+    scenario = configured(
+        "mixed", faults=("lost_host(times=2)", "broker_kill"), workload_name="trickle"
     )
 
     steps = json.loads(plan_json(scenario, 7))["steps"]
@@ -249,9 +249,9 @@ def test_a_custom_fault_and_workload_run_in_a_built_in_scenario() -> None:
 
 def test_the_requirements_of_custom_faults_and_targets_are_checked() -> None:
     with pytest.raises(UsageError, match="no links to partition"):
-        configure("lost_hosts", Overrides(cluster={"brokers": 1}, contract=ALONE))
+        configured("lost_hosts", cluster={"brokers": 1}, contract=ALONE)
 
-    fitting = configure("lost_hosts", Overrides(contract=ALONE)).schedule
+    fitting = configured("lost_hosts", contract=ALONE).schedule
 
     targets = fitting.targets  # type: ignore[attr-defined]  # it is a Mix
     assert [TARGETS.name_of(target) for target in targets] == ["leader_of"]
@@ -291,7 +291,7 @@ def test_a_custom_checker_declares_its_severity_meaning_and_rules() -> None:
 
     assert (checker.severity.name, checker.phrase(2)) == ("DELAYED", "records had odd values")
     assert checker.chapter in rule_sets()
-    scenario = configure("lost_hosts", Overrides())
+    scenario = configured("lost_hosts")
     kept, destroyed = (
         checker.chapter.rule(
             None, Circumstances(contract=scenario.contract, kafka="4.3.1", destroyed=destroyed)

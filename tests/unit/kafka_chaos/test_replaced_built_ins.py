@@ -34,6 +34,7 @@ def mine():
 """
 
 LOOK_UP = """
+from harness.configuration.setting_text import read_flags, write_flags
 from harness.core.fault import FAULTS
 from harness.lab.claim import find_claim
 
@@ -43,12 +44,12 @@ print(json.dumps([FAULTS["reassign"].__module__, find_claim("70")[0]]))
 SEARCH = """
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.swarm import checks_of_swarm
-from harness.cli.settings import scenario_of
+from tests.scenarios import scenario_of
 from harness.core.schedule import scheduled_faults
 
 flags = {"scenario": "search"}
 checks = checks_of_swarm(scenario_of(flags))
-cells = islice(Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7).cells(), 8)
+cells = islice(Search(settings=read_flags(flags), kafka="4.4.0", seed=7).cells(), 8)
 faults = [fault for cell in cells for fault in scheduled_faults(cell.run.scenario.schedule)]
 asked = scheduled_faults(scenario_of(flags | {"faults": "rolling_restart"}).schedule)
 modules = [sorted({type(fault).__module__ for fault in each}) for each in (faults, asked)]

@@ -14,13 +14,13 @@ from packaging.requirements import Requirement
 
 import kafka_chaos
 from harness.cli.main import app
-from harness.configuration.overrides import Overrides, configure
 from harness.core.cluster import Lease
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.fault import FAULTS
 from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
 from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
+from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.checks.checker import CHECKERS, checkers_of_runs
 
@@ -204,7 +204,7 @@ def _load_example(decorator: str, registry: Registry[Any], monkeypatch: pytest.M
 def test_the_workload_of_the_documents_adapts_the_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
     _load_example("@workload(", WORKLOADS, monkeypatch)
 
-    scenario = configure("mixed", Overrides(workload_name="large_records"))
+    scenario = configured("mixed", workload_name="large_records")
 
     assert ("replica.fetch.max.bytes", "65536") in cluster_to_start(scenario).config
     assert scenario.workload.clients(scenario.contract)[0].settings["record_size_bytes"] == 200_000

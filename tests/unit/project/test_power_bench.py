@@ -15,7 +15,7 @@ import typer
 
 from harness.campaigns.search.campaign import Search
 from harness.cli.main import app
-from harness.cli.settings import SETTINGS, scenario_of
+from harness.configuration.setting_text import read_flags
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, HealFailed, HistoryUnreadable, UsageError
 from harness.core.fault import describe, phrase
@@ -298,7 +298,7 @@ def test_a_search_without_a_pattern_has_all_others(bug: Bug) -> None:
     for without in dealt:
         looked = searched_by(list(wanted(bug, without=without).settings))
 
-        schedule = looked.make(looked.flags, "t").schedule
+        schedule = looked.make(looked.settings).schedule
 
         assert isinstance(schedule, Mix)
         left = [phrase(describe(pattern)) for pattern in schedule.patterns]
@@ -323,10 +323,8 @@ def searched_by(words: list[str]) -> Search:
     command: Any = typer.main.get_command(app)
     search = command.commands["search"]
     flags = search.make_context("search", words, parent=search.context_class(command)).params
-    names = ("kafka", *(setting.name for setting in SETTINGS))
     return Search(
-        make=lambda flags, topic: scenario_of(flags, topic=topic),
-        flags={"scenario": "search", **{name: flags[name] for name in names}},
+        settings=read_flags({**flags, "scenario": "search"}),
         kafka=flags["kafka"] or ClusterSpec().kafka,
         seed=7,
     )

@@ -13,13 +13,12 @@ from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.summary import newly_shown_by
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import repeated
+from harness.configuration.setting_text import read_flags
+from harness.configuration.stored_run import repeated
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
-from harness.run.scenario_run import settings_of
 from tests.bench import _power_trial, power
 from tests.bench._power_replay import new_anomalies
 from tests.bench._power_trial import Wanted, trial_of
@@ -27,6 +26,7 @@ from tests.bench._seeded_bugs import SEEDED, SPLIT, draw_split
 from tests.documented import ROOT
 from tests.patches import build
 from tests.patches.edits import read_edits
+from tests.scenarios import document_of, scenario_of
 from tests.unit.harness.core.test_kafka_patch import write_jar
 from verifiers.checks.checker import CHECKERS
 from verifiers.oracle.table import rules_for
@@ -124,7 +124,7 @@ def test_a_known_finding_is_not_new_and_does_not_stop_a_search(kinds, new):
     )  # fmt: skip
     known = AcceptedFindings(builtin=True)
     search = Search(
-        make=scenario_of, flags={}, kafka="4.4.0", seed=1, stop_at=frozenset({"lost-write"})
+        settings=read_flags({}), kafka="4.4.0", seed=1, stop_at=frozenset({"lost-write"})
     )
 
     assert newly_shown_by(result, known) == new
@@ -170,7 +170,7 @@ class Bench:
         self.searched.append(wanted.bug.id)
         folder = f"search-{len(self.searched)}"
         run = RunDir.create(store / folder, scenario="mixed", seed=5)
-        settings = json.loads(json.dumps(settings_of(self.scenario)))
+        settings = document_of(self.scenario)
         run.update(scenario="mixed", seed=5, settings=settings)
         shown = wanted.bug.anomalies[0]
         found = {

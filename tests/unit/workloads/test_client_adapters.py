@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from confluent_kafka import KafkaError
 
-from harness.cli.settings import scenario_of
-from harness.configuration.client_capabilities import without_unsupported
-from harness.configuration.overrides import Overrides, configure
+from harness.campaigns.search.client_runs import without_unsupported
+from harness.configuration.configure import configure
+from harness.configuration.setting_text import read_flags
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.clients.library import ClientLibrary
 from harness.core.clients.producer_settings import GUARANTEE_KEYS
@@ -17,8 +17,9 @@ from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.op import OpType
 from harness.provision import adapter_builds
 from harness.provision.client_packages import ensure_client, reject_unknown_client
-from harness.run.scenario_run import ScenarioRun, settings_of
+from harness.run.scenario_run import ScenarioRun
 from tests.documented import ROOT
+from tests.scenarios import restored, scenario_of
 from workloads.clients.foreign_pipe import differing_settings
 from workloads.clients.outcome import outcome_of
 from workloads.clients.txn_outcome import txn_outcome
@@ -221,7 +222,7 @@ def test_a_scenario_built_in_python_cannot_claim_more_than_the_defaults():
 def test_a_fitted_run_can_be_repeated_from_its_stored_settings(name, flags):
     scenario = scenario_of({"client": name, **flags})
 
-    again = configure("mixed", Overrides(**settings_of(scenario)))
+    again = restored(scenario)
 
     assert (again.contract, again.workload) == (scenario.contract, scenario.workload)
 
@@ -293,11 +294,11 @@ def test_every_declared_capability_is_enforced(monkeypatch, lacking, flags, mess
 def test_a_search_drops_an_unsupported_setting_unless_the_user_gave_it():
     sampled = {"client": "kafkajs", "linger_ms": 100, "compression": "lz4", "rate": 60}
 
-    scenario = without_unsupported(scenario_of, {})(sampled, None)
+    scenario = without_unsupported(configure, read_flags({}))(read_flags(sampled))
 
     assert (scenario.workload.compression, scenario.workload.rate_per_s) == ("none", 60)
     with pytest.raises(UsageError, match="lz4 compression"):
-        without_unsupported(scenario_of, {"compression": "lz4"})(sampled, None)
+        without_unsupported(configure, read_flags({"compression": "lz4"}))(read_flags(sampled))
 
 
 # -- outcomes --------------------------------------------------------------------------------------

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer
 
-from harness.configuration.overrides import Overrides, configure
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.workload import WORKLOADS, Grouped, Move
 from harness.run.nemesis import plan_json
+from tests.scenarios import configured
 from workloads.clients.group_config import SESSION_MS
 from workloads.consumer_group import ConsumerGroup
 from workloads.send_poll import SendPoll
@@ -88,8 +88,8 @@ def test_librdkafka_takes_the_settings_of_every_assignor(assignor: Any) -> None:
 
 def test_members_get_partition_eof_on_request() -> None:
     name = "enable.partition.eof"
-    wanted = configure(
-        "mixed", Overrides(workload_name="consumer_group", workload={"partition_eof": "on"})
+    wanted = configured(
+        "mixed", workload_name="consumer_group", workload={"partition_eof": "on"}
     ).workload
 
     assert isinstance(wanted, ConsumerGroup)
@@ -170,7 +170,7 @@ def test_no_moves_are_drawn_if_none_are_wanted() -> None:
 
 def test_membership_changes_and_faults_are_planned_independently() -> None:
     def drawn(name: str | None, seed: int) -> dict[str, Any]:
-        scenario = configure("mixed", Overrides(workload_name=name, calm_share=0.0))
+        scenario = configured("mixed", workload_name=name, calm_share=0.0)
         found: dict[str, Any] = json.loads(plan_json(scenario, seed))
         return found
 
@@ -185,10 +185,10 @@ def test_membership_changes_and_faults_are_planned_independently() -> None:
 
 def test_the_consumer_protocol_gets_a_short_session_timeout() -> None:
     def config(assignor: str, **cluster: Any) -> dict[str, str]:
-        overrides = Overrides(
+        overrides = dict(
             cluster=cluster, workload_name="consumer_group", workload={"assignor": assignor}
         )
-        return dict(configure("mixed", overrides).cluster.config)
+        return dict(configured("mixed", **overrides).cluster.config)
 
     session = "group.consumer.session.timeout.ms"
     assert config("consumer")[session] == str(SESSION_MS)

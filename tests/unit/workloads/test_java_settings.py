@@ -2,22 +2,24 @@
 
 import pytest
 
-from harness.campaigns.search.sampled_settings import sample_flags
-from harness.cli.settings import scenario_of
-from harness.configuration.client_capabilities import without_unsupported
+from harness.campaigns.search.client_runs import without_unsupported
+from harness.configuration.configure import configure
+from harness.configuration.setting_text import read_flags
 from harness.core.errors import UsageError
+from tests.scenarios import scenario_of
+from tests.unit import search_fixture
 
 SPLITTING = {"client": "java", "flush_every": 50, "split_batches": "on"}
 
 
 def sampled(**given):
-    make = without_unsupported(scenario_of, given)
-    flags = (
-        sample_flags(given, f"7/{n}", clusters="7", cluster=0, kafka="4.2.0") for n in range(30)
-    )
+    make = without_unsupported(configure, read_flags(given))
+    flags = (search_fixture.sampled(given, n, kafka="4.2.0") for n in range(30))
     # The search discards candidates whose settings conflict.
-    usable = (f for f in flags if not (f.get("mixed_protocols") and f["assignor"] == "consumer"))
-    return [make({"kafka": "4.2.0", **each}, None) for each in usable]
+    usable = (
+        f for f in flags if not (f.get("mixed_protocols") and f.get("assignor") == "consumer")
+    )
+    return [make(read_flags({"kafka": "4.2.0", **each})) for each in usable]
 
 
 def test_the_java_client_has_the_version_of_the_brokers():

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
+from tests.scenarios import configured
 from workloads.consumer_group import ConsumerGroup
 from workloads.support.group_moves import MAX_MEMBERS
 
@@ -66,4 +66,4 @@ def test_a_long_run_leaves_process_numbers_for_the_final_restarts(seed):
 )
 def test_invalid_settings_are_rejected(workload, more, message):
     with pytest.raises(UsageError, match=message):
-        configure("mixed", Overrides(workload_name="consumer_group", workload=workload, **more))
+        configured("mixed", workload_name="consumer_group", workload=workload, **more)

@@ -8,7 +8,6 @@ import pytest
 
 from faults.scheduling.targets import ShareCoordinatorOf
 from harness.cluster.protocol.share_groups import parse_description
-from harness.configuration.overrides import Overrides, configure
 from harness.core.coordinators import SHARE_TOPIC, coordinating_partition
 from harness.core.errors import UsageError
 from harness.history.recorder import Identity, RawRecorder
@@ -16,12 +15,13 @@ from harness.journals.run_dir import RunDir
 from harness.run import share_progress
 from harness.run.scenario_run import ScenarioRun
 from harness.run.share_progress import ShareProgress, configure_share_group
+from tests import scenarios
 from tests.unit.fake_cluster import FakeCluster
 from workloads.share_group import ShareGroup
 
 
 def configured(name="mixed", **overrides):
-    return configure(name, Overrides(**{"workload_name": "share_group", **overrides}))
+    return scenarios.configured(name, **{"workload_name": "share_group", **overrides})
 
 
 def test_members_outnumber_the_partitions_unless_the_user_chooses():

@@ -11,14 +11,15 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.numbers import NUMBER_FORMS, UNUSED_PRODUCER
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
-from harness.cli.settings import flags_of, scenario_of
-from harness.configuration.overrides import repeated
+from harness.cli.scenario_file import scenario_flags
+from harness.configuration.stored_run import repeated
 from harness.core.app.model import INPUT_HEADER, uuid_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.op import value_of
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
 from tests.documented import ROOT
+from tests.scenarios import scenario_of
 
 RUN = "0123456789abcdef"
 APP = {"app": "./worker", "app_input": "in", "app_output": "out"}
@@ -212,7 +213,7 @@ def test_only_inputs_with_ids_of_their_own_get_producers_and_a_run_stores_them(t
     }
     assert scenario.workload.application.side_inputs == ("table", "c")
     assert repeated(run_dir)[0].workload == scenario.workload
-    assert flags_of(scenario)["app-topic-record"] == ["table={key}"]
+    assert scenario_flags(scenario)["app-topic-record"] == ["table={key}"]
 
 
 def test_validate_prints_a_record(invoke):

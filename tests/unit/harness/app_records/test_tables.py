@@ -12,10 +12,10 @@ from harness.app_records.columns import Columns
 from harness.app_records.protobuf import registered_decoder
 from harness.app_records.render import Renderer
 from harness.app_records.templates import SAMPLE_RUN
-from harness.cli.settings import scenario_of
 from harness.core.app.event_clock import CLOSING_INPUTS, EventClock
 from harness.core.app.formats import AppFormats
 from harness.core.errors import UsageError
+from tests.scenarios import scenario_of
 
 FLAGS = {
     "app": "./sums", "app_input": "in", "app_output": "out", "app_expect": "SELECT 1 FROM `in`",

@@ -1,155 +1,156 @@
 """Whatever an opening sets also occurs, and is also absent, in the sampled runs."""
 
-from contextlib import suppress
-from functools import cache
-from itertools import combinations, islice
+from itertools import chain, combinations, islice
+from random import Random
 
 import pytest
 
+from faults.broker_kill import BrokerKill
+from faults.crash_at import CrashAt
+from faults.request_hold import RequestHold
+from harness.campaigns.search.borrowed_settings import (
+    borrowed_plan,
+    plans,
+    recipes_by_setting,
+    with_borrowed_settings,
+)
 from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.run_choice import NextRun, SearchSpace
-from harness.campaigns.search.steering import OPENINGS, Recipe
-from harness.campaigns.shared.shard import WHOLE
-from harness.cli.settings import scenario_of
-from harness.configuration.descriptions import split_calls
-from harness.core.errors import UsageError
+from harness.campaigns.search.sampled_settings import sample_settings
+from harness.campaigns.search.steering import OPENINGS
+from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, Swarm
+from harness.campaigns.search.turns import SearchSpace, turn_of
+from harness.configuration.configure import configure
+from harness.core.settings.record import settings
 from harness.core.workload import WORKLOADS, transactional_ids_of
-from tests.tiers import in_gate
 
 SEARCHED = [name for name in WORKLOADS if name not in ("app", "none")]
-RUNS = 240
-LISTS = ("broker_config", "topic_config", "consumer_config")
+LISTS = ("config", "topic_config", "consumer_config")
 
 
-def base(workload, **flags):
-    return {"scenario": "search", "kafka": "4.4.0", "workload": workload, **flags}
+def space_of(workload, kafka="4.4.0", **own):
+    given = settings(scenario="search", kafka=kafka, workload_name=workload, **own)
+    return SearchSpace(settings=given, kafka=kafka, seed=7)
 
 
-def sampled(flags, count, kafka="4.4.0"):
-    """Return the flags of the first candidate of each run that is no opening and has no aim."""
-    space = SearchSpace(
-        make=scenario_of, flags=flags, kafka=kafka, seed=7, shard=WHOLE, draws=True, swarms=True,
-        workloads=(), failed_checks=(), jobs=1,
+def borrowed(space, count):
+    return [with_borrowed_settings(space.settings, space, turn_of(space, n)) for n in range(count)]
+
+
+def sampled(space, number, fixed=None, preferred=None):
+    return sample_settings(
+        Random(number), fixed or space.settings, kafka=space.kafka, stream="7", cluster=number,
+        preferred=preferred or {},
     )  # fmt: skip
-    runs = []
-    for number in range(1, count + 1):
-        run = NextRun(space=space, number=number, chosen={}, reached={})
-        recipe = run._borrower.plan(run._fixed) or Recipe()
-        with pytest.MonkeyPatch.context() as patch, suppress(UsageError):
-            # Planning takes most of the time. The flags are still validated.
-            patch.setattr("harness.campaigns.search.run_choice.plan", lambda *_: ())
-            runs.append(run._sample(str(number), recipe)[0])
-    return runs
 
 
-@cache
-def runs_of(workload):
-    return sampled(base(workload), RUNS)
+def pairs(values):
+    """Return the settings as (name, value), with Kafka's properties as settings of their own."""
+    plain = {(name, value) for name, value in values.items() if name not in LISTS}
+    return plain.union(*(values.get(name) or () for name in LISTS))
 
 
-def pairs(flags):
-    """Return the settings as (name, value), with the entries of lists as settings of their own."""
-    plain = {(name, str(value)) for name, value in flags.items() if name not in LISTS}
-    entries = (text for name in LISTS for text in flags.get(name) or ())
-    return {(k, v) for k, v in plain if v != "None"} | {tuple(t.split("=", 1)) for t in entries}
+def pairs_in(records):
+    return set().union(*(pairs(each.given()) for each in records))
 
 
-def applies(opening, name, value, workload):
-    if workload in (opening.workloads or SEARCHED):
-        return True
-    # Each workload declares the rates at which it has enough records, and can keep up.
-    if name in ("targets", "rate") or (name, workload) == ("broker_config", "transactional"):
-        return False
-    try:
-        scenario_of(base(workload, **{name: value}))
-    except UsageError:
-        return False
-    return True
+@pytest.mark.parametrize("name", OPENINGS)
+def test_every_setting_and_preference_of_an_opening_is_also_sampled_or_borrowed(name):
+    opening = OPENINGS[name]
+    recipes = [*chain(*recipes_by_setting().values()), *plans()]
+
+    for workload in opening.workloads or SEARCHED:
+        space = space_of(workload)
+        drawn = sampled(space, 0, opening.added_to(space.settings), opening.preferred)
+        wanted = pairs(opening.settings.given()) | (pairs(opening.preferred) & pairs(drawn.given()))
+        seen = pairs_in(sampled(space, number) for number in range(40))
+
+        assert wanted - seen - pairs_in(each.settings for each in recipes) == set()
 
 
-@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
-def test_every_setting_of_an_opening_is_on_and_off_in_each_workload_that_accepts_it(workload):
-    runs = [pairs(flags) for flags in runs_of(workload)]
-    wanted = {
-        pair
-        for opening in OPENINGS.values()
-        for name, value in opening.settings.items()
-        if applies(opening, name, value, workload)
-        for pair in pairs({name: value})
-    }
-
-    counts = {pair: sum(pair in run for run in runs) for pair in wanted}
-
-    assert len(wanted) > 15
-    assert {pair for pair, count in counts.items() if not 0 < count < len(runs)} == set()
-
-
-@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
-def test_every_preference_that_an_opening_gets_is_also_sampled(workload):
-    space = SearchSpace(
-        make=scenario_of, flags=base(workload), kafka="4.4.0", seed=7, shard=WHOLE, draws=True,
-        swarms=True, workloads=(), failed_checks=(), jobs=1,
-    )  # fmt: skip
-    run = NextRun(space=space, number=1, chosen={}, reached={})
-    wanted = set()
-    for opening in (each for each in OPENINGS.values() if each.fits(space.flags)):
-        wanted |= pairs(opening.preferred) & pairs(run._sample("1", opening)[0])
-
-    seen = set().union(*map(pairs, runs_of(workload)))
-
-    assert wanted
-    assert wanted - seen == set()
-
-
-@pytest.mark.parametrize("workload", in_gate(1, SEARCHED))
-def test_every_fault_pattern_and_delay_of_an_opening_is_on_and_off(workload):
-    texts = [
-        {*split_calls(flags["faults"]), *split_calls(flags["patterns"])}
-        for flags in runs_of(workload)
+@pytest.mark.parametrize("workload", SEARCHED)
+def test_the_swarm_has_every_fault_pattern_and_delay_of_the_openings(workload):
+    scenario = configure(space_of(workload).settings)
+    swarms = [
+        Swarm(scenario=scenario, random=Random(n), stream="7", index=n, uses={}) for n in range(24)
     ]
-    wanted = {"upgrade(to=4.4.0,finalize=features)"}
-    for opening in (each for each in OPENINGS.values() if each.fits(base(workload))):
-        wanted |= {*opening.faults, *opening.optional_faults, *opening.patterns}
-        wanted |= {f"thread_delay({opening.delayed})"} if opening.delayed else set()
+    openings = [each for each in OPENINGS.values() if each.fits(space_of(workload).settings)]
+    mixes = ([BrokerKill()], [CrashAt(), RequestHold()])
 
-    counts = {text: sum(text in run for run in texts) for text in wanted - {"alone"}}
+    faults = {*chain(*FAMILIES), *DESTRUCTIVE, *chain(*(swarm.delays() for swarm in swarms))}
+    patterns = {pattern for mix in mixes for pattern in swarms[0].patterns(mix)}
 
-    assert {text for text, count in counts.items() if not 0 < count < len(texts)} == set()
+    assert {
+        f for o in openings for f in (*o.faults, *o.optional_faults, *(o.delays or ()))
+    } <= faults
+    assert {pattern for opening in openings for pattern in opening.patterns} <= patterns
+    assert any(each.upgrades for each in plans())
 
 
-def test_borrowed_settings_are_combined_with_each_other():
-    names = ("brokers", "log_dirs", "racks", "acks", "delivery_timeout", "topic_config", "gap")
+@pytest.mark.parametrize(
+    ("workload", "own"),
+    [
+        ("send_poll", {"brokers", "log_dirs", "racks", "acks", "config", "quiet_s"}),
+        ("transactional", {"epochs_left", "takeover_share"}),
+        ("consumer_group", {"poll_records", "commits"}),
+    ],
+)
+def test_one_run_in_six_borrows_each_setting_that_its_workload_accepts(workload, own):
+    runs = borrowed(space_of(workload), 6)
+
+    assert {name: sum(run.has(name) for run in runs) for name in own} == dict.fromkeys(own, 1)
+
+
+def test_one_run_in_three_borrows_a_plan_and_each_plan_has_its_turn():
+    space = space_of("transactional")
+    fitting = [each for each in plans() if each.fits(space.settings)]
+
+    chosen = [borrowed_plan(space, turn_of(space, n)) for n in range(3 * len(fitting))]
+
+    assert chosen.count(None) == 2 * len(fitting)
+    assert all(each in chosen for each in fitting)
+
+
+def test_borrowed_settings_are_combined_with_each_other(monkeypatch):
+    space = space_of("send_poll")
+    scenario = configure(space.settings)
+    # Only the turns matter here, and not whether a combination can run.
+    monkeypatch.setattr(SearchSpace, "scenario", lambda *_: scenario)
+    names = ("brokers", "log_dirs", "racks", "acks", "delivery_timeout_ms", "topic_config")
+
+    runs = borrowed(space, 240)
 
     for first, second in combinations(names, 2):
-        seen = {(bool(run.get(first)), bool(run.get(second))) for run in runs_of("send_poll")}
-        assert len(seen) == 4, (first, second)
+        assert len({(run.has(first), run.has(second)) for run in runs}) == 4, (first, second)
 
 
 @pytest.mark.parametrize("workload", SEARCHED)
 def test_the_ids_of_a_workload_with_transactions_do_not_expire(workload):
-    expiring = [f for f in runs_of(workload) if "transactional.id.expiration.ms" in dict(pairs(f))]
+    space = space_of(workload)
 
-    assert not any(transactional_ids_of(scenario_of(flags).workload) for flags in expiring)
+    is_expiring = any(run.has("config") for run in borrowed(space, 6))
+
+    assert is_expiring != bool(transactional_ids_of(configure(space.settings).workload))
 
 
-def test_nothing_replaces_the_users_flags_or_exceeds_the_version():
-    own = {"kafka": "3.5.2", "acks": "all", "brokers": 3, "hold": "4s-5s"}
+def test_nothing_replaces_the_users_settings_or_exceeds_the_version():
+    space = space_of("send_poll", "3.5.2", acks="all", brokers=3, hold_s=(4.0, 5.0))
+    chosen = filter(None, (borrowed_plan(space, turn_of(space, n)) for n in range(60)))
 
-    runs = sampled(base("send_poll", **own), 18, kafka="3.5.2")
+    runs = borrowed(space, 6)
 
-    assert len(runs) >= 15
-    assert {(run["acks"], run["brokers"], run["hold"], run.get("log_dirs")) for run in runs} == {
-        ("all", 3, "4s-5s", None)
+    assert {(run.get("acks"), run.get("brokers"), run.get("log_dirs")) for run in runs} == {
+        ("all", 3, None)
     }
+    assert not any(each.settings.has("hold_s") for each in chosen)
 
 
 def test_a_run_borrows_nothing_if_no_plan_suits_the_borrowed_settings(monkeypatch):
     monkeypatch.setattr(
-        "harness.campaigns.search.borrowed_settings.Borrower.with_settings",
-        lambda _, flags: {**flags, "brokers": 0},
+        "harness.campaigns.search.drawing.with_borrowed_settings",
+        lambda drawn, *_: drawn.replace(brokers=0),
     )
-    search = Search(make=scenario_of, flags=base("send_poll"), kafka="4.4.0", seed=7)
+    given = space_of("send_poll", producers=2).settings
 
-    (second,) = islice(search.cells(), 1, 2)
+    (second,) = islice(Search(settings=given, kafka="4.4.0", seed=7).cells(), 1, 2)
 
     assert second.run.cluster.brokers == 3

@@ -24,7 +24,6 @@ from harness.campaigns.shared.campaign import (
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.verification_queue import VerificationQueue, _verify_in_worker
 from harness.cluster.docker import cleanup
-from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import (
     ClusterBroken,
     EnvironmentBroken,
@@ -35,6 +34,7 @@ from harness.core.errors import (
 from harness.host.owner import owner as own_identity
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
+from tests.scenarios import configured
 from tests.unit.campaign_fixture import Machine, Queue, machine, report
 
 __all__ = ["machine"]
@@ -43,7 +43,7 @@ ASKED = {"what": "three runs"}
 
 
 def cells(count: int = 3, *, shares_cluster: bool = True) -> Iterator[Cell[ScenarioResult]]:
-    scenario = configure("mixed", Overrides())
+    scenario = configured("mixed")
     for number in range(1, count + 1):
         yield scenario_cell(
             scenario, settings={"number": number}, title=f"the run {number}", seed=number,

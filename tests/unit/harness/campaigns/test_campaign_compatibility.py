@@ -1,12 +1,14 @@
 """Campaigns keep the JSON keys of the last release, and resume the stores that it wrote."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
 
 from harness.core.secrets import commands as command_secrets
 from harness.core.version import DEFAULT_KAFKA
+from tests import stored_runs
 from tests.documented import ROOT
 from tests.unit.campaign_commands import (
     COMMANDS,
@@ -60,6 +62,36 @@ def test_a_store_of_the_release_resumes_at_the_interrupted_run(invoke, machine, 
     assert machine.runners[0].run.cluster.kafka == "4.3.1"
 
 
+SEARCH_FLAGS = "--duration 0.5m --rate 60 --idle-partitions 3s --broker-config num.io.threads=2"
+
+
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [
+        (stored_runs.NIGHT, "nightly runs/night.yaml --seed 7"),
+        (stored_runs.NIGHT, "nightly"),
+        (stored_runs.SEARCH, f"search --seed 7 {SEARCH_FLAGS}"),
+    ],
+)
+def test_a_real_campaign_of_format_1_keeps_its_results_and_continues(
+    invoke, machine, monkeypatch, name, command
+):
+    stored_runs.unpack(name, Path()).rename("runs")
+    (results,) = Path("runs").glob("*/runs.jsonl")
+    earlier = [json.loads(line)["run"] for line in results.read_text().splitlines()]
+    monkeypatch.setitem(COMMANDS, "own", (*command.split(), "--budget", "1h"))
+
+    out, _ = run_until_interrupted(invoke, machine, "own", "--resume", "--json", runs=1)
+
+    runs = json.loads(out)["runs"]
+    assert [run["run"] for run in runs[: len(earlier)]] == earlier
+    assert [run["number"] for run in runs[: len(earlier) + 1]] == [*range(1, len(earlier) + 2)]
+    assert machine.runners[0].run.scenario.workload.quiet_s in (3, 5)
+    assert len(list(Path("runs").glob("*/matrix.json"))) == 1
+    if name == stored_runs.NIGHT:
+        assert len(Path("runs/nights.jsonl").read_text().splitlines()) == len(runs)
+
+
 def test_a_campaign_keeps_its_default_version_beside_a_newer_campaign(invoke, machine):
     restore("search")
     (old,) = Path("runs").glob("*/matrix.json")
@@ -86,7 +118,8 @@ def test_a_campaign_that_stored_passwords_resumes(invoke, machine, monkeypatch, 
     run_until_interrupted(invoke, machine, "own")
     for path in (path for name in STORED_FILES for path in Path("runs").glob(name)):
         assert "tiger" not in path.read_text()
-        path.write_text(command_secrets.with_passwords(path.read_text()))
+        text = re.sub(r'"format": \d+,\s*', "", path.read_text())
+        path.write_text(command_secrets.with_passwords(text))
     monkeypatch.setattr(command_secrets, "_passwords", {})
 
     out, err = run_until_interrupted(invoke, machine, "own", "--resume", "--json", runs=0)

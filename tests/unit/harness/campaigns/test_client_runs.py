@@ -5,18 +5,18 @@ from itertools import islice
 import pytest
 
 from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.client_runs import CLIENT_WORKLOADS
+from harness.campaigns.search.client_runs import CLIENT_WORKLOADS, without_unsupported
 from harness.cli.search import _workloads
-from harness.cli.settings import scenario_of
-from harness.configuration.client_capabilities import without_unsupported
+from harness.configuration.configure import configure
+from harness.configuration.setting_text import read_flags
 from harness.core.fault import describe, fault_traits
 from harness.run.nemesis import plan
 
 
 def cells(count, *, workloads=(), kafka="4.4.0", **flags):
-    flags = {"scenario": "search", "kafka": kafka, **flags}
-    make = without_unsupported(scenario_of, flags)
-    search = Search(make=make, flags=flags, kafka=kafka, seed=3, workloads=workloads)
+    given = read_flags({"scenario": "search", "kafka": kafka, **flags})
+    make = without_unsupported(configure, given)
+    search = Search(make=make, settings=given, kafka=kafka, seed=3, workloads=workloads)
     return list(islice(search.cells(), count))
 
 
@@ -42,7 +42,7 @@ def test_each_workload_gets_bursts_and_outages_with_dozens_of_clients(client, pe
 
 
 def test_the_users_flags_replace_those_of_a_clients_run():
-    given = {"consumers": 1, "rate": "50", "duration": "40s", "security": "plaintext"}
+    given = {"consumers": 1, "rate": 50, "duration": "40s", "security": "plaintext"}
 
     for cell in cells(4, client="librdkafka", consumer_config=["fetch.min.bytes=1"], **given):
         assert given.items() <= cell.settings["flags"].items()
@@ -77,4 +77,4 @@ def test_a_search_of_the_brokers_has_whole_bursts_in_every_second_run():
 def test_workloads_take_turns_only_if_the_search_chooses_a_clients_faults(flags, rotated):
     flags = {"scenario": "search", "workload": None, **flags}
 
-    assert _workloads(flags, scenario_of, draws=True) == rotated
+    assert _workloads(read_flags(flags), configure, draws=True) == rotated

@@ -11,7 +11,8 @@ import pytest
 from harness.campaigns.matrix.clients import LIBRARIES, row_name, scenario_for
 from harness.campaigns.matrix.guarantee_run import Recovery, recovery_of
 from harness.campaigns.matrix.guarantees import GUARANTEES
-from harness.cli.settings import scenario_of
+from harness.configuration.configure import configure
+from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
 from harness.journals.machine import MachineStall
 from harness.journals.verdict import DefectMatch
@@ -47,7 +48,9 @@ def table(invoke, machine, any_version, monkeypatch):
 @pytest.mark.parametrize("name", GUARANTEES)
 def test_every_library_gets_the_same_plan(name):
     plans = {
-        ScenarioRun(scenario_for(row_name(each), GUARANTEES[name], {}, scenario_of)).plan_json(1)
+        ScenarioRun(
+            scenario_for(row_name(each), GUARANTEES[name], RunSettings(), configure)
+        ).plan_json(1)
         for each in LIBRARIES
     }
 

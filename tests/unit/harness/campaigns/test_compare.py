@@ -29,7 +29,6 @@ from harness.campaigns.shared.scenario_result import (
     stored_result,
 )
 from harness.campaigns.shared.single_run import RunResult
-from harness.configuration.overrides import Overrides, configure
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.verdict import Verdict
@@ -37,6 +36,7 @@ from harness.journals.run_dir import RunDir
 from harness.journals.verdict import write_verdict
 from harness.run.nemesis import plan_json
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured
 from tests.unit.harness.campaigns.test_night_index import tree_of
 from tests.unit.harness.journals.test_report_document import whole_report
 from verifiers.verdict.fingerprint import Fingerprint
@@ -370,7 +370,7 @@ def test_permitted_anomalies_are_counted_for_each_shared_kind() -> None:
 
 def stored(store: Path, *, kafka: str = "4.3.1", seed: int = 3) -> tuple[RunDir, ScenarioResult]:
     """Write the folder of a judged run; return it, and what a campaign would keep of the run."""
-    scenario = configure("mixed", Overrides(cluster={"kafka": kafka}))
+    scenario = configured("mixed", cluster={"kafka": kafka})
     run_dir = RunDir.create(store, scenario="mixed", seed=seed)
     contract = {**asdict(scenario.contract), "idempotence": scenario.contract.idempotent}
     run_dir.update(
@@ -400,7 +400,7 @@ def test_a_result_says_by_which_patterns_a_situation_was_reached(tmp_path: Path)
     assert reached
     assert not any(kept.reached_by.values())
 
-    scenario = configure("mixed", Overrides(duration_s=600))
+    scenario = configured("mixed", duration_s=600)
     planned = plan_json(scenario, 3)
     (run_dir.path / "plan.json").write_text(planned)
 

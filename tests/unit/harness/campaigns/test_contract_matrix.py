@@ -9,20 +9,20 @@ import pytest
 from typer.testing import CliRunner
 
 from harness.campaigns.matrix.contracts import (
-    Choice,
     ContractMatrix,
+    cell_settings,
     combine,
     run_contracts,
-    settings_of,
 )
 from harness.campaigns.shared.campaign import RunFailure, Session
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult, scenario_cell
 from harness.cli.main import app
-from harness.configuration.overrides import Overrides, configure
+from harness.configuration.configure import configure
 from harness.core.contract import Contract
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.fault import fault_traits
-from harness.core.scenario import SCENARIOS, Scenario
+from harness.core.scenario import SCENARIOS
+from harness.core.settings.record import settings
 from harness.core.verdict import Verdict
 from harness.journals.verdict import Report
 from harness.run.runner import Runner
@@ -35,14 +35,12 @@ from verifiers.oracle.table import rule
 __all__ = ["machine"]
 
 
-def scenario_of(
-    choice: Choice | None = None, *, scenario: str = "weak_spots", client: str | None = None
-) -> Scenario:
-    given = dict(choice or {})
-    overrides = Overrides(
-        cluster={"kafka": given.pop("kafka", None)}, contract=given, client=client
-    )
-    return configure(scenario, overrides)
+def scenario_of(choice=None):
+    return configure(settings(scenario="weak_spots", **choice or {}))
+
+
+def combined(dimensions, scenario="weak_spots", client=None, seed=1):
+    return combine(settings(scenario=scenario, client=client), dimensions, configure, seed=seed)
 
 
 def run_matrix(
@@ -52,9 +50,7 @@ def run_matrix(
     client: str | None = None,
     **dimensions: list[Any],
 ) -> ContractMatrix:
-    scenarios, left_out = combine(
-        dimensions, lambda choice: scenario_of(choice, scenario=scenario, client=client), seed=1
-    )
+    scenarios, left_out = combined(dimensions, scenario, client)
     return run_contracts(scenarios, left_out, session, seed=1)[1]
 
 
@@ -68,27 +64,27 @@ def test_all_combinations_run_and_impossible_ones_are_named() -> None:
         "idempotence": [True, False],
     }
 
-    chosen, left_out = combine(dimensions, scenario_of, seed=1)
+    chosen, left_out = combined(dimensions)
 
     assert len(chosen) == 8
     assert len(left_out) == 4
-    assert "Idempotence needs acks=all" in left_out["acks=0, min_isr=1, idempotence=True"]
+    assert "Idempotence needs acks=all" in left_out["acks=0, min_isr=1, idempotence=on"]
     contracts = [(c.contract.acks, c.contract.min_isr) for c in chosen]
     assert contracts[:3] == [("0", 1), ("0", 2), ("1", 1)]
 
 
 def test_a_contract_that_defaults_make_the_same_is_run_once() -> None:
-    chosen, left_out = combine({"acks": ["all"], "idempotence": [None, True]}, scenario_of, seed=1)
+    chosen, left_out = combined({"acks": ["all"], "idempotence": [None, True]})
 
     assert len(chosen) == 1
-    assert "the same as an earlier contract" in left_out["acks=all, idempotence=True"]
+    assert "the same as an earlier contract" in left_out["acks=all, idempotence=on"]
 
 
 def test_every_cell_gets_an_identical_fault_plan() -> None:
     for scenario in ("weak_spots", "mixed"):
-        chosen, _ = combine(
+        chosen, _ = combined(
             {"acks": ["0", "1", "all"], "min_isr": [1, 2], "kafka": ["4.3.1", "3.9.1"]},
-            lambda choice: scenario_of(choice, scenario=scenario),  # noqa: B023 (called at once)
+            scenario,
             seed=7,
         )
         assert len({ScenarioRun(each).plan_json(7) for each in chosen}) == 1
@@ -96,9 +92,9 @@ def test_every_cell_gets_an_identical_fault_plan() -> None:
 
 def test_a_contract_under_which_the_plan_would_be_another_is_left_out() -> None:
     # With one copy no follower can be hit, and this seed hits some.
-    chosen, left_out = combine(
+    chosen, left_out = combined(
         {"replication_factor": [3, 1], "min_isr": [1]},
-        lambda choice: scenario_of(choice, scenario="mixed"),
+        "mixed",
         seed=11,
     )
 
@@ -108,7 +104,7 @@ def test_a_contract_under_which_the_plan_would_be_another_is_left_out() -> None:
 
 def test_a_matrix_of_nothing_is_refused_with_the_reason() -> None:
     with pytest.raises(UsageError, match=r"None of these.*Idempotence needs acks=all"):
-        combine({"acks": ["0", "1"], "idempotence": [True]}, scenario_of, seed=1)
+        combined({"acks": ["0", "1"], "idempotence": [True]})
 
 
 @pytest.mark.parametrize("acks", ["0", "1", "all"])
@@ -205,11 +201,11 @@ def test_a_damaged_result_is_named() -> None:
 # -- on paper --------------------------------------------------------------------------------------
 
 
-def unmade(choice: Choice | None = None) -> ScenarioResult:
+def unmade(choice=None) -> ScenarioResult:
     """Return the result of a run that could not be made."""
     scenario = scenario_of(choice)
     cell = scenario_cell(
-        scenario, settings=settings_of(scenario), title="", seed=1, shares_cluster=False
+        scenario, settings=cell_settings(scenario), title="", seed=1, shares_cluster=False
     )
     return cell.without_run(RunFailure(reason="It did not start.", seconds=3.0))
 

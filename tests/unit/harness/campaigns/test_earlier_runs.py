@@ -10,7 +10,7 @@ from harness.campaigns.search.campaign import Search, run_search
 from harness.campaigns.search.earlier_runs import earlier_runs
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.shard import Shard
-from harness.cli.settings import scenario_of
+from harness.configuration.setting_text import read_flags
 from harness.journals.run_dir import RunDir
 from harness.run.step_limits import OUT_OF_TIME
 from tests.unit.campaign_fixture import machine
@@ -34,9 +34,7 @@ def searched(machine, tmp_path, monkeypatch):
         session = Session(store=tmp_path, resume=resume, shard=Shard.parse(shard))
         last = len(machine.runners) + runs
         machine.during = lambda _: len(machine.runners) > last and session.stop.set()
-        summary = run_search(
-            Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=seed), session
-        )
+        summary = run_search(Search(settings=read_flags(flags), kafka="4.4.0", seed=seed), session)
         # Two searches with one seed must not begin in the same second.
         for folder in tmp_path.glob("2*-search-*/matrix.json"):
             folder.parent.rename(tmp_path / f"1{next(ages)}{folder.parent.name}")
@@ -83,24 +81,6 @@ def test_a_last_run_that_the_budget_shortened_is_made_again(searched, tmp_path):
     RunDir.open(tmp_path / json.loads(lines[-1])["run"]).update(skipped_steps=[skipped])
 
     assert openings(searched(2, 1)) == OPENINGS[1:2]
-
-
-def test_the_search_of_an_earlier_release_counts_and_can_be_resumed(searched, tmp_path):
-    searched(1, 3)
-    (earlier,) = tmp_path.glob("*/earlier.json")
-    earlier.unlink()
-    for path in earlier.parent.glob("*.jsonl"):
-        lines = [json.loads(line) for line in path.read_text().splitlines()]
-        for line in lines:
-            line["settings"].pop("purpose", None)
-        path.write_text("".join(f"{json.dumps(line)}\n" for line in lines))
-
-    assert openings(searched(2, 1)) == OPENINGS[2:3]
-    resumed = searched(1, 2, resume=True)
-    assert ([run["number"] for run in resumed], openings(resumed)) == (
-        [*range(1, 6)],
-        OPENINGS[2:3],
-    )
 
 
 def test_a_corrupt_search_is_ignored_with_a_warning(searched, tmp_path, caplog):

@@ -11,13 +11,14 @@ from harness.campaigns.search.exceptions import ranked_exceptions
 from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
 from harness.campaigns.shared.preceding_step import PrecedingStep, preceding_steps
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import call
+from harness.configuration.setting_text import read_flags, write_flags
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.fault import brief, describe
 from harness.core.verdict import Verdict
 from harness.journals.verdict import BrokerException
 from harness.run.nemesis import plan, plan_json
+from tests.scenarios import scenario_of
 from tests.spark.run_events import Fault, ns
 from verifiers.catalogue.matching import defect_of
 
@@ -42,7 +43,7 @@ STEP = PrecedingStep(fault="partition", target="coordinator_of", hold_s=8.0)
 
 def search(**flags):
     flags = {"scenario": "search", "kafka": "4.4.0", "workload": "consumer_group", **flags}
-    return Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7)
+    return Search(settings=read_flags(flags), kafka="4.4.0", seed=7)
 
 
 def result(settings, *logged, step=STEP, kafka="4.4.0"):
@@ -121,9 +122,13 @@ def follow_up_of(flags, step):
     return cells_after(campaign, 3, BUG, step=step)[2]
 
 
-@pytest.mark.parametrize("text", sorted({*chain(*FAMILIES), *DESTRUCTIVE}))
+@pytest.mark.parametrize("text", sorted(map(brief, {*chain(*FAMILIES), *DESTRUCTIVE})))
 def test_every_fault_of_the_swarm_can_be_repeated_from_its_plan(text):
-    flags = {**search(workload="send_poll").flags, "brokers": 4, "patterns": "alone"}
+    flags = {
+        **write_flags(search(workload="send_poll").settings),
+        "brokers": 4,
+        "patterns": "alone",
+    }
     flags["faults"] = text
     step = plan(scenario_of(flags, topic="run-1"), 1)[0]
     fault, target = call(describe(step.fault)), describe(step.target)["name"]
@@ -137,7 +142,7 @@ def test_every_fault_of_the_swarm_can_be_repeated_from_its_plan(text):
 def test_a_failpoint_that_needs_another_fault_gets_it_again():
     step = replace(STEP, fault="crash_at(isr_change_sent)")
 
-    cell = follow_up_of(search(workload="send_poll").flags, step)
+    cell = follow_up_of(write_flags(search(workload="send_poll").settings), step)
 
     armed, trigger, *_ = (each for each in slow_steps(cell) if each.lane == "faults")
     assert (brief(armed.fault), brief(trigger.fault)) == (step.fault, "partition")

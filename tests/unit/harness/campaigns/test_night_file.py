@@ -18,12 +18,14 @@ from harness.campaigns.shared.repetitions import topic_of
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.cli import main as cli
 from harness.cli.night_file import TEMPLATE, read_night
-from harness.configuration.overrides import Overrides, configure
+from harness.configuration.setting_text import read_flags
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import canonical_json
 from harness.run.runner import Runner
-from harness.run.scenario_run import ScenarioRun, settings_of
+from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import restored
 from tests.unit.campaign_fixture import Machine, machine
 
 __all__ = ["machine"]
@@ -45,7 +47,7 @@ def read(tmp_path: Path) -> Callable[..., NightMatrix]:
     def night_of(text: str = SMALL, seed: int | None = 7, **below: Any) -> NightMatrix:
         path = tmp_path / "night.yaml"
         path.write_text(text)
-        return read_night(path, below=below, seed=seed)
+        return read_night(path, below=read_flags(below), seed=seed)
 
     return night_of
 
@@ -236,7 +238,7 @@ def test_night_settings_override_those_of_its_scenario_files(
     assert not night.left_out_lines()
     asked = json.loads(canonical_json(night.asked()))
     (tmp_path / "mine.yaml").unlink()
-    for each in (night, NightMatrix.read(asked, night.make, seed=7)):
+    for each in (night, NightMatrix.read(asked["matrix"], seed=7)):
         ours, theirs, *cells = islice(each.cells(), 2 + 6)
         mixed = next(cell for cell in cells if cell.settings["scenario"] == "mixed")
         mine = next(cell for cell in cells if cell.settings["scenario"] != "mixed")
@@ -290,7 +292,7 @@ def test_a_night_is_the_same_after_it_was_written_and_read(
     night = read()
     asked = json.loads(canonical_json(night.asked()))
 
-    again = NightMatrix.read(asked, night.make, seed=7)
+    again = NightMatrix.read(asked["matrix"], seed=7)
 
     assert again.asked() == night.asked()
     assert drawn(again, 20) == drawn(night, 20)
@@ -301,9 +303,8 @@ def test_a_run_is_repeated_from_the_settings_in_its_folder(
 ) -> None:
     cell = next(islice(read().cells(), 4, None))
     assert isinstance(cell.run, ScenarioRun)
-    settings = json.loads(json.dumps(settings_of(cell.run.scenario)))
 
-    again = configure(cell.run.name, Overrides(**settings))
+    again = restored(cell.run.scenario)
 
     assert ScenarioRun(again).plan_json(cell.seed) == cell.run.plan_json(cell.seed)
 
@@ -403,7 +404,7 @@ def test_init_writes_a_file_that_nightly_takes_and_never_overwrites_one(
 
     assert invoke(monkeypatch, "init") == 0
     assert (tmp_path / "night.yaml").read_text().endswith(TEMPLATE.read_text())
-    night = read_night(Path("night.yaml"), below={}, seed=1)
+    night = read_night(Path("night.yaml"), below=RunSettings(), seed=1)
     night.reject()
     assert {cell["kafka"] for cell in drawn(night, 2)} == {"4.4.0", "3.9.1"}
 

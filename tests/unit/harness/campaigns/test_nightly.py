@@ -15,12 +15,13 @@ from harness.campaigns.nightly.run_log import CONTROL
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
 from harness.cluster.docker import cleanup
-from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import ClusterBroken, EnvironmentBroken, KafkaChaosError, UsageError
+from harness.core.settings import record
 from harness.core.verdict import Verdict
 from harness.journals.verdict import Report
 from harness.run.runner import Runner
-from harness.run.scenario_run import ScenarioRun, settings_of
+from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import restored
 from tests.unit.campaign_fixture import Machine, machine, report
 from verifiers.facts.situations.situation import SITUATIONS
 
@@ -73,7 +74,7 @@ def test_one_seed_gives_one_night() -> None:
 
 
 def test_a_night_of_transactions_leaves_out_the_contracts_without_idempotence() -> None:
-    first, *rest = drawn(Night(seed=7, workload="transactional"), 5)
+    first, *rest = drawn(Night(seed=7, settings=record.settings(workload_name="transactional")), 5)
 
     assert (first["scenario"], first["workload"]) == (CONTROL, None)
     assert {(cell["acks"], cell["min_isr"]) for cell in rest} == {("all", 1), ("all", 2)}
@@ -83,7 +84,10 @@ def test_a_night_of_transactions_leaves_out_the_contracts_without_idempotence() 
 def test_a_night_whose_workload_cannot_be_run_at_all_is_refused(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"need 0\.11 or later"):
         run_nightly(
-            Night(seed=7, workload="transactional", kafka="0.10.2.2"), Session(store=tmp_path)
+            Night(
+                seed=7, settings=record.settings(workload_name="transactional", kafka="0.10.2.2")
+            ),
+            Session(store=tmp_path),
         )
     assert not any(tmp_path.iterdir())
 
@@ -109,9 +113,8 @@ def test_runs_share_a_cluster_each_with_a_topic_that_its_faults_are_about(
 def test_a_run_of_a_night_is_repeated_from_the_settings_in_its_folder() -> None:
     for cell in islice(Night(seed=7).cells(), 2):
         assert isinstance(cell.run, ScenarioRun)
-        settings = json.loads(json.dumps(settings_of(cell.run.scenario)))
 
-        again = configure(cell.run.name, Overrides(**settings))
+        again = restored(cell.run.scenario)
 
         assert ScenarioRun(again).plan_json(cell.seed) == cell.run.plan_json(cell.seed)
 
@@ -144,7 +147,11 @@ def test_a_killed_night_resumes_in_its_folder_with_its_seeds(
 def test_a_night_of_another_kind_is_not_gone_on_with(machine: Machine, tmp_path: Path) -> None:
     run_nightly(Night(seed=7), ends_after(1, machine, Session(store=tmp_path)))
 
-    for other in (Night(seed=8), Night(kafka="3.9.1"), Night(duration_s=30.0)):
+    for other in (
+        Night(seed=8),
+        Night(settings=record.settings(kafka="3.9.1")),
+        Night(settings=record.settings(duration_s=30.0)),
+    ):
         with pytest.raises(UsageError, match="Run without --resume"):
             run_nightly(other, Session(store=tmp_path, resume=True))
 

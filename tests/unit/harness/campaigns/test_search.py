@@ -11,35 +11,31 @@ import pytest
 
 from faults.scheduling.targets import Controller
 from harness.campaigns.search.campaign import Search, SearchSummary
-from harness.campaigns.search.sampled_settings import BROKER_SAMPLES, sample_flags
+from harness.campaigns.search.sampled_settings import BROKER_SAMPLES
 from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
 from harness.campaigns.shared.measurements import Measured
 from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
-from harness.cli.settings import scenario_of
+from harness.configuration.setting_text import read_flags
 from harness.core.schedule import Mix
 from harness.core.verdict import Verdict
 from harness.journals.verdict import BrokerException
+from tests.scenarios import scenario_of
+from tests.unit.search_fixture import sampled
 from verifiers.verdict.fingerprint import Fingerprint
 
 LOST = {"lost-write": AnomalyCount(count=3, permitted=False)}
 
 
-def search(workload: str = "send_poll", **more: Any) -> Search:
-    flags: Mapping[str, Any] = {
-        "scenario": "search", "kafka": "3.9.1", "duration": "60s", "workload": workload,
-    }  # fmt: skip
+def search(workload="send_poll", faults=None, **more):
+    flags = {"scenario": "search", "kafka": "3.9.1", "duration": "60s", "workload": workload}
     return Search(
-        make=lambda flags, topic: scenario_of(flags, topic=topic),
-        flags=flags,
-        kafka="3.9.1",
-        **{"seed": 7, **more},
+        settings=read_flags({**flags, "faults": faults}), kafka="3.9.1", **{"seed": 7, **more}
     )
 
 
-def without_openings() -> Search:
-    plain = search()
-    return replace(plain, flags={**plain.flags, "faults": "broker_kill"})
+def without_openings():
+    return search(faults="broker_kill")
 
 
 def result(settings: Mapping[str, Any], verdict: Verdict = Verdict.VALID) -> ScenarioResult:
@@ -74,7 +70,7 @@ def _reach(looked: Search, runs: int, names: Callable[[int], Collection[str]]) -
 
 
 def _deals(looked: Search, number: int, fault: str) -> bool:
-    return any(fault in kind for kind in looked._chosen[number].kinds)
+    return ("fault", fault) in looked._chosen[number].kinds
 
 
 @pytest.mark.nightly
@@ -98,7 +94,7 @@ def test_a_plan_that_reached_something_new_comes_once_more_with_other_settings()
 
     dealt = looked._chosen
     assert [n for n in range(3, 13) if dealt[n].seed == dealt[n - 2].seed] == [10, 12]
-    assert dealt[12].flags != dealt[10].flags
+    assert dealt[12].settings != dealt[10].settings
 
 
 def test_a_plan_with_unclean_election_is_not_repeated():
@@ -107,7 +103,7 @@ def test_a_plan_with_unclean_election_is_not_repeated():
     _reach(looked, 9, lambda n: {"common", *({"new"} if n >= 6 else ())})
 
     dealt = looked._chosen
-    assert [n for n in dealt if dealt[n].flags.get("unclean_election")] == [6]
+    assert [n for n in dealt if dealt[n].settings.get("unclean_election")] == [6]
     assert dealt[8].seed != dealt[6].seed
 
 
@@ -310,8 +306,7 @@ def test_a_second_attempt_has_the_same_plan_and_its_finding_is_repeated():
 
 
 def test_runs_share_a_cluster_and_have_settings_of_their_own() -> None:
-    looked = search()
-    looked.flags = {**looked.flags, "faults": "broker_kill"}
+    looked = without_openings()
     cells = list(islice(looked.cells(), 12))
 
     topics = {str(cell.run.topics(7)[0].name) for cell in cells}
@@ -342,15 +337,14 @@ def test_given_settings_are_not_randomised() -> None:
     flags = {"min_isr": 1, "broker_config": ["log.segment.bytes=70000"]}
 
     for number in range(30):
-        got = sample_flags(flags, f"7/{number}", clusters="7", cluster=number, kafka="3.9.1")
+        got = sampled(flags, number, kafka="3.9.1")
         assert got["min_isr"] == 1
         assert [p for p in got["broker_config"] if "segment" in p] == flags["broker_config"]
 
 
 def test_a_property_that_a_version_lacks_is_not_drawn() -> None:
     of_2017, of_today = (
-        sample_flags({}, "7/1", clusters="7", cluster=0, kafka=kafka)["broker_config"]
-        for kafka in ("0.10.2.2", "4.3.1")
+        sampled({}, 0, kafka=kafka)["broker_config"] for kafka in ("0.10.2.2", "4.3.1")
     )
 
     assert len(of_today) == len(BROKER_SAMPLES)
@@ -370,20 +364,14 @@ def test_a_property_that_a_version_lacks_is_not_drawn() -> None:
 def test_a_controller_of_its_own_is_drawn_where_brokers_can_be_controllers(
     kafka: str, given: dict[str, Any], drawn_are: set[int | None]
 ) -> None:
-    flags = [
-        sample_flags(given, "7/1", clusters="7", cluster=number, kafka=kafka)
-        for number in range(20)
-    ]
+    flags = [sampled(given, number, kafka=kafka) for number in range(20)]
 
     assert {each.get("controllers") for each in flags} == drawn_are
 
 
 def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
     for seed in range(20):
-        flags = [
-            sample_flags({}, "7/1", clusters=str(seed), cluster=number, kafka="4.3.1")
-            for number in range(6)
-        ]
+        flags = [sampled({}, number, kafka="4.3.1", stream=str(seed)) for number in range(6)]
 
         # Combined mode, one isolated controller and three, in any three clusters.
         for three in (flags[:3], flags[3:]):
@@ -393,7 +381,7 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
         assert all(len({*two}) == 2 for two in (buffers[:2], buffers[2:4], buffers[4:]))
     controllers = {
         tuple(
-            sample_flags({}, "", clusters=str(seed), cluster=number, kafka="4.3.1")["controllers"]
+            sampled({}, number, kafka="4.3.1", stream=str(seed))["controllers"]
             for number in range(3)
         )
         for seed in range(20)
@@ -406,7 +394,7 @@ def test_every_random_combination_can_run(kafka: str) -> None:
     flags = {"scenario": "search", "kafka": kafka}
 
     for number in range(40):
-        given = sample_flags(flags, f"7/{number}", clusters="7", cluster=number, kafka=kafka)
+        given = sampled(flags, number, kafka=kafka)
         scenario = scenario_of(given)
         assert scenario.contract.min_isr <= scenario.contract.replication_factor
         segment_bytes = int(dict(scenario.cluster.config)["log.segment.bytes"])
@@ -422,8 +410,7 @@ def test_without_draws_runs_differ_in_their_seeds_alone() -> None:
 
 def test_samples_that_contradict_given_settings_are_dropped() -> None:
     # A thousand records a second, two milliseconds each, are more than two members can process.
-    looked = search()
-    looked.flags = {**looked.flags, "workload": "consumer_group"}
+    looked = search("consumer_group")
 
     cells = list(islice(looked.cells(), 6))
 

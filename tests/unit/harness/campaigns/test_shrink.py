@@ -14,8 +14,8 @@ from harness.campaigns.narrowing.trials import MOST, Tally, TargetFinding, Trial
 from harness.campaigns.shared.campaign import Cell
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.cli.settings import BY_NAME, scenario_of
 from harness.configuration.descriptions import call, parse_event, parse_fault, parse_target
+from harness.configuration.setting_text import BY_NAME
 from harness.core.errors import UsageError
 from harness.core.fault import describe
 from harness.core.scenario import After, Scenario, Step
@@ -23,6 +23,7 @@ from harness.core.schedule import Script
 from harness.core.verdict import Verdict
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 from verifiers.verdict.fingerprint import Fingerprint
 
 LOST = TargetFinding(anomaly="lost-write", kinds=frozenset({"unexplained"}))

@@ -15,8 +15,8 @@ from harness.campaigns.search.campaign import Search, run_search
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.cli.settings import scenario_of
 from harness.core.errors import HealFailed
+from harness.core.settings.record import settings
 from harness.core.verdict import Verdict
 from tests.unit.campaign_fixture import machine, report
 from verifiers.verdict.fingerprint import Fingerprint
@@ -111,10 +111,8 @@ def test_an_error_or_a_second_signal_leaves_every_run_listed(machine, tmp_path, 
 
 
 def test_a_stopped_search_is_unknown(machine, tmp_path):
-    search = Search(
-        make=lambda flags, topic: scenario_of(flags, topic=topic),
-        flags={"scenario": "search", "kafka": "3.9.1"}, kafka="3.9.1", seed=7, draws=False,
-    )  # fmt: skip
+    given = settings(scenario="search", kafka="3.9.1")
+    search = Search(settings=given, kafka="3.9.1", seed=7, draws=False)
 
     run_search(search, stopped_during(2, machine, tmp_path))
 

@@ -6,36 +6,40 @@ from dataclasses import replace
 from functools import cache
 from itertools import chain, islice, pairwise, product
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 
+from faults.gc_pause import GcPause
+from faults.operations.log_dir_move import LogDirMove
+from faults.scheduling.targets import Receivers
 from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.client_runs import CLIENT_FAMILIES
-from harness.campaigns.search.run_choice import NextRun
-from harness.campaigns.search.sampled_settings import sample_flags
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
-from harness.campaigns.search.swarm import BURST, DELAYS, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
+from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
+from harness.campaigns.search.turns import SearchSpace, turn_of
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.campaigns.shared.shard import WHOLE
-from harness.cli.settings import scenario_of
-from harness.configuration.descriptions import parse_fault
+from harness.configuration.configure import configure
+from harness.configuration.setting_text import read_flags
 from harness.core.builds.upgrade_paths import protocol_of
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.deployment.spec import voters
 from harness.core.fault import FAULTS, describe, fault_traits, unmet_requirement
 from harness.core.schedule import scheduled_faults
+from harness.core.settings.record import RunSettings, settings
 from harness.core.verdict import Verdict
 from harness.run.nemesis import plan
+from tests.scenarios import scenario_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
+from tests.unit.search_fixture import sampled
 from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.verdict.fingerprint import Fingerprint
 
 __all__ = ["any_version", "machine"]
-DEFAULT_OPENINGS = [name for name, recipe in OPENINGS.items() if recipe.fits({})]
+BURST, DELAYS = "burst", "thread_delay"
+DEFAULT_OPENINGS = [name for name, recipe in OPENINGS.items() if recipe.fits(RunSettings())]
 OPENING_RUNS = 24
 """Four rounds of turns, in which every second run is one of the openings."""
 TOURS = [name for name in DEFAULT_OPENINGS if OPENINGS[name].tour]
@@ -43,7 +47,7 @@ TOURS = [name for name in DEFAULT_OPENINGS if OPENINGS[name].tour]
 
 def search(kafka="4.4.0", failed_checks=(), **flags):
     flags = {"scenario": "search", "kafka": kafka, **flags}
-    return Search(make=scenario_of, flags=flags, kafka=kafka, seed=7, failed_checks=failed_checks)
+    return Search(settings=read_flags(flags), kafka=kafka, seed=7, failed_checks=failed_checks)
 
 
 def scenarios(campaign, count):
@@ -69,19 +73,8 @@ def names(faults):
 
 
 def test_every_built_in_fault_can_be_chosen_except_three():
-    listed = names(
-        map(
-            parse_fault,
-            (
-                *chain(*FAMILIES, *CLIENT_FAMILIES),
-                *DESTRUCTIVE,
-                *APP_FAMILY,
-                "app_kill",
-                BURST,
-                DELAYS,
-            ),
-        )
-    )
+    listed = names(chain(*FAMILIES, *CLIENT_FAMILIES, DESTRUCTIVE, APP_FAMILY))
+    listed |= {"app_kill", BURST, DELAYS}
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}
 
@@ -106,8 +99,8 @@ def test_every_built_in_fault_can_be_chosen_except_three():
 
 
 def test_only_the_destructive_list_destroys_data():
-    assert all(fault_traits(parse_fault(text)).destroys_data for text in DESTRUCTIVE)
-    assert not any(fault_traits(parse_fault(text)).destroys_data for text in chain(*FAMILIES))
+    assert all(fault_traits(fault).destroys_data for fault in DESTRUCTIVE)
+    assert not any(fault_traits(fault).destroys_data for fault in chain(*FAMILIES))
 
 
 def test_a_run_has_few_faults_and_one_in_three_destroys_data():
@@ -163,7 +156,7 @@ def test_a_fault_that_the_workloads_cluster_lacks_is_left_out(tiered, is_possibl
     scenario = scenario_of({"scenario": "search", "workload": "retention", "tiered": tiered})
     swarm = Swarm(scenario=scenario, random=Random(1), stream="1", index=0, uses={})
 
-    assert swarm.can_inject("log_dir_move") == is_possible
+    assert swarm.can_inject(LogDirMove()) == is_possible
 
 
 def test_all_brokers_are_never_shut_down_at_once():
@@ -177,22 +170,20 @@ def test_all_brokers_are_never_shut_down_at_once():
 def test_every_recipe_can_be_run(situation):
     recipe = RECIPES.get(situation, FULL_SPEED)
     assert situation in SITUATIONS or recipe is FULL_SPEED
-    texts = {
-        name: ",".join(getattr(recipe, name)) for name in ("faults", "dense_faults", "patterns")
-    }
-
-    texts["faults"] = ",".join((*recipe.faults, "gc_pause"))
+    faults = settings(
+        faults=(*recipe.faults, GcPause()), dense_faults=recipe.dense_faults,
+        patterns=recipe.patterns or None,
+    )  # fmt: skip
 
     for workload in recipe.workloads or ("send_poll",):
-        flags = recipe.added_to({"scenario": "search", "workload": workload})
-        scenario = scenario_of(flags | {name: text for name, text in texts.items() if text})
-        assert plan(scenario, 1)
+        chosen = recipe.added_to(settings(scenario="search", workload_name=workload))
+        assert plan(configure(chosen | faults), 1)
 
 
 def test_a_recipe_keeps_the_users_broker_property():
-    flags = FULL_SPEED.added_to({"broker_config": ["log.segment.bytes=2000000", "a=b=c"]})
+    own = (("log.segment.bytes", "2000000"), ("a", "b=c"))
 
-    assert flags["broker_config"] == ["log.segment.bytes=2000000", "a=b=c"]
+    assert FULL_SPEED.added_to(settings(config=own)).get("config") == own
 
 
 @pytest.mark.nightly
@@ -254,7 +245,8 @@ def test_a_fault_that_causes_no_election_starts_no_pattern_that_waits_for_one():
 
 
 def test_the_faults_on_a_workloads_own_apis_are_all_used_within_three_runs():
-    runs = scenarios(search(workload="transactional", duration="90s"), 3)
+    first = scenarios(search(workload="transactional", duration="90s"), 4)
+    runs = [run for run in first if run.schedule.dense_faults][:3]
 
     used = {
         (describe(f)["name"], getattr(f, "api", "")) for r in runs for f in r.schedule.dense_faults
@@ -275,9 +267,7 @@ def test_the_faults_on_a_workloads_own_apis_are_all_used_within_three_runs():
 def test_a_feature_is_sampled_only_on_built_in_clusters_that_have_it(workload, name, too_old):
     def values(kafka, **flags):
         flags["workload"] = workload
-        runs = (
-            sample_flags(flags, str(n), clusters="7", cluster=0, kafka=kafka) for n in range(20)
-        )
+        runs = (sampled(flags, n, kafka=kafka) for n in range(20))
         return {run.get(name) for run in runs}
 
     assert values("4.4.0") == {None, "on"}
@@ -302,16 +292,16 @@ def test_the_fault_that_provoked_a_known_defect_is_not_used_again(builtin):
 
     later = [cell.settings["flags"].get("dense_faults", "") for cell in islice(cells, 1, 10)]
 
-    assert any("request_hold(api=EndTxn)" in faults for faults in later) is not builtin
+    assert any("request_hold(EndTxn)" in faults for faults in later) is not builtin
 
 
 @pytest.mark.parametrize("builtin", [True, False])
 def test_the_openings_do_not_provoke_a_known_defect(builtin):
     campaign = replace(search(workload="transactional"), known=AcceptedFindings(builtin=builtin))
 
-    flags = str([cell.settings["flags"] for cell in islice(campaign.cells(), 3)])
+    flags = str([cell.settings["flags"] for cell in opening_cells(islice(campaign.cells(), 5))])
 
-    assert ("request_hold(api=EndTxn)" in flags) is not builtin
+    assert ("request_hold(EndTxn)" in flags) is not builtin
 
 
 @pytest.mark.nightly
@@ -322,10 +312,7 @@ def test_no_family_is_starved_by_those_with_more_steps():
     ]
 
     runs = [
-        sum(
-            not planned.isdisjoint(names(map(parse_fault, family)) - {"partition"})
-            for planned in plans
-        )
+        sum(not planned.isdisjoint(names(family) - {"partition"}) for planned in plans)
         for family in FAMILIES[1:]
     ]
 
@@ -343,10 +330,8 @@ def test_a_sampled_contract_tolerates_one_outage():
 
 
 def openings_of(cells):
-    return [
-        next((name for name, each in OPENINGS.items() if each.produced(flags)), None)
-        for flags in (cell.settings["flags"] for cell in cells)
-    ]
+    purposes = (cell.settings.get("purpose", "") for cell in cells)
+    return [each.removeprefix("opening: ").rpartition(" (")[0] or None for each in purposes]
 
 
 def test_the_request_faults_of_every_opening_hit_all_nodes():
@@ -354,7 +339,7 @@ def test_the_request_faults_of_every_opening_hit_all_nodes():
     aimed = [each.settings.get("targets") for each in (*OPENINGS.values(), *RECIPES.values())]
 
     assert {describe(step.target)["name"] for step in steps if step.dense} == {"receivers"}
-    assert all("receivers" in targets.split(",") for targets in filter(None, aimed))
+    assert all(Receivers() in targets for targets in filter(None, aimed))
 
 
 def test_each_opening_gets_one_of_every_second_run_to_itself():
@@ -366,20 +351,20 @@ def test_each_opening_gets_one_of_every_second_run_to_itself():
     for name, cell in list(zip(openings_of(cells), cells, strict=True))[len(TOURS) :]:
         slow = [f for f in cell.run.scenario.schedule.faults if not fault_traits(f).hits_requests]
         listed = (*OPENINGS[name].faults, *OPENINGS[name].optional_faults)
-        assert names(slow) - {"upgrade", DELAYS} <= names(map(parse_fault, listed))
+        assert names(slow) - {"upgrade", DELAYS} <= names(listed)
         steps = (step for step in plan(cell.run.scenario, cell.seed) if not step.dense)
         patterns = {step.pattern for step in steps if names([step.fault]) != {DELAYS}}
-        assert patterns == set(OPENINGS[name].patterns)
+        assert patterns == names(OPENINGS[name].patterns)
 
 
 @pytest.mark.parametrize("name", [name for name, each in OPENINGS.items() if each.optional_faults])
 def test_the_settings_of_an_opening_exclude_none_of_its_optional_faults(name):
     recipe = OPENINGS[name]
-    flags = recipe.added_to({"scenario": "search", "workload": recipe.workloads[0]})
+    chosen = recipe.added_to(settings(scenario="search", workload_name=recipe.workloads[0]))
 
-    cluster = scenario_of({**flags, "faults": ",".join(recipe.faults)}).cluster
+    cluster = configure(chosen.replace(faults=recipe.faults)).cluster
 
-    unmet = [unmet_requirement(parse_fault(text), cluster) for text in recipe.optional_faults]
+    unmet = [unmet_requirement(fault, cluster) for fault in recipe.optional_faults]
     assert not any(unmet), unmet
 
 
@@ -439,7 +424,7 @@ def test_a_search_upgrades_from_the_previous_series_to_its_own_version(flags, ve
     [("4.4.0", {"4.4.0", "4.0.2", "3.9.2"}), ("4.0.0", {"4.0.0", "3.9.2"}), ("3.8.1", {"3.8.1"})],
 )
 def test_clusters_take_turns_with_the_feature_levels_of_earlier_releases(kafka, protocols):
-    runs = (sample_flags({}, "1", clusters="7", cluster=n, kafka=kafka) for n in range(6))
+    runs = (sampled({}, n, kafka=kafka) for n in range(6))
 
     clusters = [scenario_of({**run, "scenario": "search", "kafka": kafka}).cluster for run in runs]
 
@@ -492,7 +477,7 @@ def test_a_resumed_search_does_not_repeat_an_opening():
 
 
 def test_several_workloads_share_the_later_runs_between_openings_and_the_swarm():
-    campaign = replace(search(), workloads=("send_poll", "transactional"))
+    campaign = replace(search(unclean_election="off"), workloads=("send_poll", "transactional"))
 
     openings = openings_of(islice(campaign.cells(), 8))
 
@@ -514,17 +499,29 @@ def test_unclean_election_is_on_in_one_of_six_runs_unless_the_user_sets_it():
 
 @pytest.mark.parametrize("count", [2, 5, 6])
 def test_every_workload_of_a_rotation_gets_its_turn_of_unclean_election(count):
-    space = SimpleNamespace(seed=7, shard=WHOLE, workloads=range(count))
-    runs = (NextRun(space=space, number=n, chosen={}, reached={}) for n in range(1, 100))
+    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads=range(count))
 
-    numbers = [run.number for run in runs if run._unclean_election]
+    numbers = [index for index in range(100) if turn_of(space, index).has_unclean_election]
 
     assert min(later - earlier for earlier, later in pairwise(numbers)) >= 6
     assert {number % count for number in numbers} == set(range(count))
 
 
+@pytest.mark.parametrize("count", [1, 2, 5, 6])
+def test_every_workload_of_a_rotation_has_every_turn_with_and_without_bursts(count):
+    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads=range(count))
+
+    turns = [turn_of(space, index) for index in range(60 * count)]
+
+    kinds = {
+        (t.fixed.workload_name, t.aims, t.is_destructive, t.is_at_full_speed, t.has_bursts)
+        for t in turns
+    }
+    assert len(kinds) == count * 5 * 2
+
+
 def test_half_of_the_runs_can_cut_a_broker_off_from_its_peers():
-    isolations = set(map(parse_fault, ISOLATIONS))
+    isolations = set(ISOLATIONS)
 
     cut_off = [
         not isolations.isdisjoint(cell.run.scenario.schedule.faults) for cell in default_cells()

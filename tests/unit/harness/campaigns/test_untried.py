@@ -16,6 +16,7 @@ from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import AnomalyCount
 from harness.cli.night_file import read_night
+from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
 from tests.unit.campaign_fixture import machine
 from tests.unit.harness.campaigns.test_compare import clean, new, old, ran
@@ -78,7 +79,7 @@ def test_a_checklist_gets_no_deadline(machine, tmp_path):
     session = Session(store=tmp_path, budget_s=300)
     machine.during = lambda _: len(machine.runners) == 2 and session.stop.set()
 
-    run_nightly(read_night(path, below={}, seed=1), session)
+    run_nightly(read_night(path, below=RunSettings(), seed=1), session)
 
     control, checklist = machine.runners
     assert control.deadline_s < checklist.deadline_s == math.inf

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from harness.cli.settings import scenario_of
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 from tests.unit import report_fixture
 from verifiers.report.bug_report import without_secrets
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from harness.cli import main as cli
-from harness.cli.settings import scenario_of
 from harness.core import errors
 from harness.core.errors import KafkaChaosError
 from tests.documented import ROOT
+from tests.scenarios import scenario_of
 
 COMPOSE = str(ROOT / "examples" / "compose.yaml")
 

@@ -7,12 +7,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.cli.settings import BY_NAME, scenario_of
+from harness.cli.matrix import _values
+from harness.configuration.configure import configure
 from harness.core.errors import UsageError
+from harness.core.settings.record import settings_of
 from harness.parsers.duration import parse_range_s
-from harness.run.scenario_run import settings_of
 from harness.security.client_properties import read_client_properties
 from tests.documented import ROOT
+from tests.scenarios import scenario_of
 from tests.unit.campaign_commands import COMMANDS, run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine  # noqa: F401 (fixtures)
 
@@ -40,8 +42,8 @@ def scenarios(monkeypatch):
     """The scenarios that commands build."""
     built = []
     monkeypatch.setattr(
-        "harness.cli.options.scenario_of",
-        lambda flags: built.append(scenario_of(flags)) or built[-1],
+        "harness.cli.run_flags.configure",
+        lambda given: built.append(configure(given)) or built[-1],
     )
     return built
 
@@ -73,7 +75,7 @@ def test_a_night_file_and_a_matrix_take_other_spellings(invoke):
     Path("n.yaml").write_text(yaml.safe_dump(night))
 
     assert json.loads(invoke("validate", "n.yaml", "--json")[1])["combinations"] == 1
-    assert BY_NAME["idempotence"].split_values("true,ON,False") == ["on", "off"]
+    assert _values("idempotence", "true,ON,False") == [True, False]
 
 
 @pytest.mark.parametrize("text", ["5-10s", "5s - 10s", "5..10 seconds", "5 to 10S", "5000ms–10sec"])

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 
 from harness.cli import main as cli
-from harness.cli.settings import SETTINGS
-from harness.configuration.overrides import Overrides, configure
+from harness.core.settings.record import all_settings
 from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured
 
 Invoke = Callable[..., tuple[int, str, str]]
 
@@ -194,7 +194,7 @@ def test_lists_and_switches_of_a_file_are_read_as_flags_would_be(
 def test_again_rejects_flags_and_ignores_other_sources_of_settings(
     invoke: Invoke, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    run = ScenarioRun(configure("mixed", Overrides(duration_s=40, max_at_once=2)))
+    run = ScenarioRun(configured("mixed", duration_s=40, max_at_once=2))
     run_dir = RunDir.create(tmp_path / "runs", scenario=run.name, seed=5)
     run_dir.update(seed=5, **run.described())
     monkeypatch.setenv("KAFKA_CHAOS_DURATION", "90s")
@@ -229,12 +229,13 @@ def test_again_says_which_command_repeats_the_run_of_a_claim(
 
 
 def test_every_setting_sets_a_field_and_says_how_it_is_written() -> None:
-    durations = {setting.name for setting in SETTINGS if setting.syntax == "duration"}
-    pairs = {setting.name for setting in SETTINGS if setting.syntax == "pairs"}
+    durations = {setting.name for setting in all_settings() if setting.syntax == "duration"}
+    pairs = {setting.name for setting in all_settings() if setting.syntax == "pairs"}
 
     assert durations == {
         "delivery_timeout", "request_timeout", "duration", "available_within", "seek_every",
-        "quiet", "producer_life", "transaction_timeout", "think_time", "process_time",
+        "idle_partitions", "producer_life", "transaction_timeout", "think_time",
+        "process_time",
         "churn_every", "lease_margin", "gap", "rebuild_every", "delete_records_every",
         "consumer_pause", "stall_every", "lock_duration", "app_ready_within", "app_stuck_after",
         "app_outage", "app_liveness", "app_close_windows", "app_event_gap", "tick",
@@ -251,7 +252,7 @@ def test_every_setting_sets_a_field_and_says_how_it_is_written() -> None:
         "app_topic_record",
         "app_topic_schema",
     }
-    assert len({setting.name for setting in SETTINGS}) == len(SETTINGS)
+    assert len({setting.name for setting in all_settings()}) == len(all_settings())
 
 
 HEAVY = ("pyspark", "pyarrow", "docker", "numpy", "testcontainers", "confluent_kafka", "pydantic")
@@ -290,9 +291,11 @@ def test_the_version_is_that_of_the_package(invoke: Invoke) -> None:
     assert invoke("--version")[:2] == (0, f"kafka-chaos {version('kafka-chaos')}\n")
 
 
-@pytest.mark.parametrize("name", ["idle-partitions", "quiet"])
-@pytest.mark.parametrize("source", ["flag", "variable", "file"])
-def test_a_renamed_setting_has_both_names(name, source, invoke, monkeypatch, tmp_path):
+@pytest.mark.parametrize(
+    ("name", "source"),
+    [*(("idle-partitions", source) for source in ("flag", "variable", "file")), ("quiet", "file")],
+)
+def test_a_file_may_have_the_earlier_name_of_a_setting(name, source, invoke, monkeypatch, tmp_path):
     (tmp_path / "idle.yaml").write_text(f"{name}: 3s\n")
     if source == "variable":
         monkeypatch.setenv(f"KAFKA_CHAOS_{name.replace('-', '_').upper()}", "3s")

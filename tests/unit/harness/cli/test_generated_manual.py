@@ -11,9 +11,9 @@ import yaml
 from harness.cli import manual
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.known_file import read_known
-from harness.cli.settings import SETTINGS
 from harness.cli.settings_reference import files
 from harness.core.errors import UsageError
+from harness.core.settings.record import all_settings
 from tests.documented import ROOT
 from tests.tiers import nightly
 
@@ -41,7 +41,9 @@ def test_the_generated_files_are_up_to_date():
 def test_the_page_has_every_setting_under_its_three_names():
     page = generated()["reference/settings.md"]
 
-    assert [each.flag for each in SETTINGS if f"In a file: `{each.flag[2:]}`" not in page] == []
+    assert [
+        each.flag for each in all_settings() if f"In a file: `{each.flag[2:]}`" not in page
+    ] == []
     assert re.search(r"\| `transactional` \|.*`rate` 100\b", page)
     assert "90s. In a file: `app-stuck-after`. In the environment: `KAFKA_CHAOS_APP_STUCK" in page
 

@@ -11,6 +11,7 @@ from harness.cli.night_file import read_night
 from harness.cli.scenario_file import read_scenario_file
 from harness.cluster.docker.compose_files.read import read_compose_file
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from harness.core.support import input_limits as limits
 from harness.security.client_properties import read_client_properties
 from tests.documented import ROOT
@@ -37,7 +38,11 @@ BAD_YAML = {
     "long-number": ("seed: 0x" + "f" * 5000, "is not YAML"),
     "wrong-tag": ("a: !!bool maybe", "is not YAML"),
 }
-READERS = [read_scenario_file, read_known, lambda path: read_night(path, below={}, seed=1)]
+READERS = [
+    read_scenario_file,
+    read_known,
+    lambda path: read_night(path, below=RunSettings(), seed=1),
+]
 # The first release wrote an integer duration, and steps without a pattern.
 FIRST_PLAN = {
     "duration_s": 60, "max_at_once": 1, "scenario": "mixed", "schema": 1, "seed": 7,
@@ -141,7 +146,7 @@ def test_a_night_with_too_many_combinations_is_rejected(tmp_path):
     (tmp_path / "a.yaml").write_text(f"retries: {values}\nrate: {values}\nheaders: {values}\n")
 
     with pytest.raises(UsageError, match="27,000 combinations"):
-        read_night(tmp_path / "a.yaml", below={}, seed=1)
+        read_night(tmp_path / "a.yaml", below=RunSettings(), seed=1)
 
 
 def test_a_deeply_nested_pyproject_is_rejected(invoke):

@@ -7,13 +7,13 @@ from typing import Any
 
 import pytest
 
-from harness.cli.settings import scenario_of
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import write_verdict
 from harness.run.nemesis import plan, plan_json
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 from tests.unit.campaign_fixture import Machine, report
 from tests.unit.campaign_fixture import machine as machine
 

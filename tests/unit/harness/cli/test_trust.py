@@ -8,13 +8,14 @@ from dataclasses import fields
 
 import pytest
 
-from harness.cli.settings import SETTINGS, scenario_of
 from harness.configuration.consent import _OF_FAULTS, needing_consent
 from harness.core.errors import EnvironmentBroken
 from harness.core.fault import FAULTS
+from harness.core.settings.record import RunSettings, Section, all_settings
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 from tests.unit.fake_pods import discovered
 
 APP = {"app": "cat", "app_input": "in", "app_output": "out"}
@@ -101,9 +102,9 @@ def test_a_copy_without_commands_needs_no_trust(made, invoke):
         {"client_cmd": "planted"},
         {"client": " command : planted"},
         {"client": "kafkajs:./planted"},
-        {"faults": ["Own-Command(planted, true, true)"]},
-        {"dense_faults": ["own_command(true, HEALS=planted, sees=true)"]},
-        {"steps": [{"fault": "own_command(true, true, planted)"}]},
+        {"faults": {"faults": ["Own-Command(planted, true, true)"]}},
+        {"faults": {"dense_faults": ["own_command(true, HEALS=planted, sees=true)"]}},
+        {"steps": [{"fault": "own_command(true, true, planted)", "target": "random", "hold_s": 1}]},
         {"cluster": {"compose": "planted.yaml"}},
         {"cluster": {"image": "planted"}},
         {"cluster": {"bootstrap": "planted.invalid:9092"}},
@@ -145,8 +146,8 @@ def test_validate_does_not_start_a_stored_client(made, invoke, tmp_path):
 def test_validate_does_not_load_a_stored_function(made, invoke, tmp_path):
     run = made(**APP, app_expect="SELECT key FROM in", app_actual="SELECT key FROM out")
     pickled = base64.b64encode(b"cos\nmkdir\n(Vexecuted\ntR.").decode()
-    workload = RunDir.open(run).meta()["settings"]["workload"]
-    edit(run, workload=workload | {"app_record": f"pickled function:{pickled}"})
+    program = RunDir.open(run).meta()["settings"]["program"]
+    edit(run, program=program | {"app_record": f"pickled function:{pickled}"})
 
     err = invoke("validate", "--again", str(run))[2]
 
@@ -201,16 +202,21 @@ def test_a_resumed_search_takes_no_command_from_its_folder(made, invoke, tmp_pat
 
 def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless():
     texts = {
-        each.name for each in SETTINGS if each.type is str or each.syntax in ("files", "names")
+        each.field
+        for each in all_settings()
+        if each.type is str or each.syntax in ("files", "names")
     }
     faults = (FAULTS[name] for name in FAULTS if FAULTS.is_built_in(FAULTS[name]))
     texts |= {
         each.name for kind in faults for each in fields(kind) if each.type in (str, str | None)
     }
 
-    unasked = {name for name in texts if not needing_consent({name: "command:/x"})}
+    def of_any(name):
+        return RunSettings(cluster=Section({name: "command:/x"}))
+
+    unasked = {name for name in texts if not needing_consent(of_any(name))}
 
     assert unasked - {*_OF_FAULTS} == {
-        "agent_namespace", "api", "build", "kafka", "name", "only", "point", "service", "skip",
-        "topic", "until", "value", "without", "workload",
+        "agent_namespace", "api", "build", "kafka", "name", "only", "point", "service",
+        "topic", "until", "value", "without", "workload_name",
     }  # fmt: skip

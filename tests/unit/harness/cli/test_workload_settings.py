@@ -1,35 +1,30 @@
-"""A workload declares its flags and search samples in its own module."""
+"""A setting is declared once, and a workload's settings and samples are in its own module."""
 
-import hashlib
 import json
 import subprocess
 import sys
 from dataclasses import dataclass
+from itertools import chain
 
 import pytest
 
 import workloads
-from harness.campaigns.search.sampled_settings import (
-    BROKER_SAMPLES,
-    CLUSTER_SAMPLES,
-    FETCH_BYTES,
-    OFFSETS_CODEC,
-    RUN_SAMPLES,
-    pair_probabilities,
-    run_samples,
-    sample_flags,
-)
-from harness.cli.settings import BY_NAME, workload_settings
+from harness.campaigns.search.sampled_settings import BROKER_SAMPLES, CLUSTER_SAMPLES, run_samples
+from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
+from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES
+from harness.configuration.setting_text import read_flags, write_flags
+from harness.core.settings import record
+from harness.core.settings.declaration import setting, settings_in
+from harness.core.settings.record import all_settings, settings
 from harness.core.workload import WORKLOADS
-from harness.core.workload_settings import Flag, declared_flags, declared_samples
-from workloads.send_poll import SendPoll
 
 NEW_WORKLOAD = '''
 from dataclasses import dataclass
 from typing import ClassVar
 
+from harness.core.settings.declaration import setting
+from harness.core.settings.samples import Sample
 from harness.core.workload import workload
-from harness.core.workload_settings import Flag, Sample
 from workloads.send_poll import SendPoll
 
 
@@ -38,13 +33,12 @@ from workloads.send_poll import SendPoll
 class Expiring(SendPoll):
     """Send records that expire."""
 
-    cli_flags: ClassVar = (Flag("expire_after", "Lifetime of a record.", field="expiry_s"),)
     search_samples: ClassVar = (
-        Sample("expire_after", ("2s", "1m"), why="records expire during a fault"),
+        Sample("expiry_s", (2.0, 60.0), why="records expire during a fault"),
         Sample("producers", (), why="the default is enough"),
     )
 
-    expiry_s: float = 10.0
+    expiry_s: float = setting(10.0, "Lifetime of a record.", name="expire_after")
 '''
 
 PROGRAM = """
@@ -55,25 +49,25 @@ workloads.__path__.append(os.getcwd())
 workloads.WITH_FLAGS += ("expiring",)
 
 from typer.testing import CliRunner
-from harness.campaigns.search.sampled_settings import sample_flags
 from harness.cli.main import app
-from harness.cli.settings import flags_of, scenario_of
+from harness.cli.scenario_file import scenario_flags
+from tests.scenarios import scenario_of
 
-def invoke(*args):
-    result = CliRunner().invoke(app, args, env={"COLUMNS": "200"})
+def invoke(*args, **variables):
+    result = CliRunner().invoke(app, args, env={"COLUMNS": "200", **variables})
     return [result.exit_code, result.output, str(result.exception)]
 
 seen = {"help": invoke("plan", "--help-all")}
 seen["imported"] = sorted({"confluent_kafka", "pydantic", "pyspark"} & set(sys.modules))
+from tests.unit.search_fixture import sampled
+from harness.cli.settings_reference import files
 seen["plan"] = invoke("plan", "--workload", "expiring", "--expire-after", "3s")
-seen["other_workload"] = invoke("plan", "--expire-after", "3s")
-seen["file"] = flags_of(scenario_of({"workload": "expiring", "expire_after": "1500ms"}))
-sampled = [
-    sample_flags({"workload": "expiring"}, f"7/{n}", clusters="7", cluster=0, kafka="4.3.1")
-    for n in range(20)
-]
-seen["expiry_s"] = sorted({scenario_of(flags).workload.expiry_s for flags in sampled})
-seen["sampled"] = sorted(sampled[0])
+seen["other_workload"] = invoke("plan", KAFKA_CHAOS_EXPIRE_AFTER="3s")
+seen["file"] = scenario_flags(scenario_of({"workload": "expiring", "expire_after": "1500ms"}))
+seen["pages"] = sorted(name for name, text in files().items() if "expire-after" in text)
+runs = [sampled({"workload": "expiring"}, n, kafka="4.3.1") for n in range(20)]
+seen["expiry_s"] = sorted({scenario_of(flags).workload.expiry_s for flags in runs})
+seen["sampled"] = sorted(runs[0])
 print(json.dumps(seen))
 """
 
@@ -93,75 +87,61 @@ def test_a_new_workload_brings_its_flag_and_its_samples(tmp_path):
     assert seen["plan"][0] == 0
     assert "has no expiry_s" in "".join(seen["other_workload"][1:])
     assert seen["file"]["expire-after"] == "1.5s"
+    assert len(seen["pages"]) == 3
     assert seen["expiry_s"] == [2.0, 60.0]
     assert "record_size" in seen["sampled"]
-    assert not {"producers", "quiet", "rate"} & set(seen["sampled"])
+    assert not {"producers", "idle_partitions", "rate"} & set(seen["sampled"])
 
 
 def built_in():
     return {n: kind for n, kind in WORKLOADS.items() if kind.__module__.startswith("workloads.")}
 
 
-def test_the_command_line_has_every_declared_flag():
-    with_flags = {name for name, kind in built_in().items() if "cli_flags" in vars(kind)}
+def test_the_command_line_has_every_declared_setting():
+    declared = {each for kind in built_in().values() for each in settings_in(kind).values()}
 
-    assert with_flags == set(workloads.WITH_FLAGS)
+    assert declared <= all_settings().keys()
+    assert set(workloads.WITH_FLAGS) <= built_in().keys()
 
 
-def test_every_sample_is_a_valid_value_of_a_setting():
+def test_every_sample_has_the_type_of_its_setting():
     assert all(sample.why and sample.values for sample in BROKER_SAMPLES)
     for name, kind in built_in().items():
-        flags = {flag.name for flag in (*declared_flags(kind), *RUN_SAMPLES)} | {"client"}
         dependents = [each for sample in run_samples(name) for each in sample.then]
         for sample in (*CLUSTER_SAMPLES, *run_samples(name), *dependents):
             assert sample.why
-            for value in sample.values:
-                if value is not None:
-                    BY_NAME[sample.name].check(value)
-        assert {sample.name for sample in declared_samples(kind)} <= flags
+            for chosen in (settings(**{sample.name: value}) for value in sample.values):
+                assert repr(read_flags(write_flags(chosen))) == repr(chosen)
+                assert chosen.workload.keys() <= settings_in(kind).keys()
+
+
+def test_what_a_search_stores_is_read_as_the_same_record():
+    faults = settings(faults=(*chain(*FAMILIES), *DESTRUCTIVE))
+
+    for recipe in (*OPENINGS.values(), *RECIPES.values(), FULL_SPEED):
+        steps = tuple(chain(*recipe.tour.values())) or None
+        chosen = faults | recipe.settings.replace(patterns=recipe.patterns or None, steps=steps)
+        assert read_flags(json.loads(json.dumps(write_flags(chosen)))) == chosen
+
+
+def test_a_record_rejects_a_name_that_is_no_setting():
+    with pytest.raises(KeyError, match="rate"):
+        settings(rate=300)
 
 
 @pytest.mark.parametrize(
-    ("flag", "message"),
+    ("field", "name", "other"),
     [
-        (Flag("quiet", "Same name.", field="pause_s"), "--idle-partitions of the workload other"),
-        (Flag("pause", "Same field.", field="quiet_s"), "conflicts with --idle-partitions"),
-        (Flag("duration", "A general setting.", field="pause_s"), "conflicts with --duration"),
-        (Flag("pause", "No such field."), "has no field pause"),
+        ("pause_for_s", "idle_partitions", "--idle-partitions"),
+        ("quiet_s", "pause", "--idle-partitions"),
+        ("pause_for_s", "duration", "--duration"),
     ],
 )
-def test_a_conflicting_flag_is_rejected(flag, message):
-    @dataclass
-    class Other:
-        cli_flags = (flag,)
-        pause_s: float = 0.0
-        quiet_s: float = 0.0
+def test_a_conflicting_setting_is_rejected(field, name, other, monkeypatch):
+    members = {"__annotations__": {field: float}, field: setting(0.0, "Help.", name=name)}
+    (added,) = settings_in(dataclass(type("Other", (), members))).values()
+    users = {**record.workloads_by_setting(), added: ["other"]}
+    monkeypatch.setattr(record, "workloads_by_setting", lambda: users)
 
-    with pytest.raises(ValueError, match=message):
-        workload_settings({"send_poll": SendPoll, "other": Other})
-
-
-@pytest.mark.parametrize(
-    ("workload", "digest"),
-    [
-        (None, "88486f2e1fce6c3a"),
-        ("send_poll", "3e39a187b7e1e082"),
-        ("transactional", "70fbf56d2c3c1edc"),
-        ("consumer_group", "20468acbaa901711"),
-        ("none", "6cc24c8defa90e79"),
-    ],
-)
-def test_a_seed_keeps_sampling_the_same_settings(workload, digest):
-    user_flags, sampled = {"workload": workload}, []
-
-    for kafka in ("0.10.2.2", "3.9.1", "4.3.1"):
-        for n in range(30):
-            flags = sample_flags(user_flags, f"7/{n}", clusters="7", cluster=n, kafka=kafka)
-            # The digests are older than these samples, which must not shift the others.
-            flags.pop("feature", None)
-            flags.pop("log_dirs", None)
-            later = (FETCH_BYTES.name, OFFSETS_CODEC.name)
-            flags["broker_config"] = [t for t in flags["broker_config"] if not t.startswith(later)]
-            sampled.append((flags, pair_probabilities(flags, user_flags, kafka=kafka)))
-
-    assert hashlib.sha256(json.dumps(sampled).encode()).hexdigest()[:16] == digest
+    with pytest.raises(ValueError, match=f"of other conflicts with {other}"):
+        all_settings.__wrapped__()

@@ -8,10 +8,13 @@ import pytest
 from harness.cli.known_file import read_known
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
-from harness.cli.settings import BY_NAME, as_given, scenario_of
+from harness.cli.settings import as_given
+from harness.configuration.setting_text import BY_NAME, write_flags
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from harness.parsers.duration import parse_duration_s
 from tests.documented import ROOT
+from tests.scenarios import scenario_of
 
 INPUTS = ROOT / "tests" / "inputs" / "yaml"
 SCENARIO = """\
@@ -56,7 +59,7 @@ def flags_in(path):
 
 
 def night_in(path):
-    return read_night(path, below={}, seed=1)
+    return read_night(path, below=RunSettings(), seed=1)
 
 
 def test_a_duplicate_key_is_an_error_with_both_lines():
@@ -93,9 +96,9 @@ def test_values_in_a_scenario_file(tmp_path, encoding):
 def test_values_in_a_night_file(tmp_path):
     night = night_in(written(tmp_path, NIGHT))
 
-    assert [choice.value for choice in night.choices["kafka"]] == ["3.9", "3.10"]
+    assert [choice.written["kafka"] for choice in night.choices["kafka"]] == ["3.9", "3.10"]
     assert [choice.weight for choice in night.choices["acks"]] == [1.5, 1]
-    assert night.common == {"broker_config": ["num.io.threads=4"]}
+    assert night.common.given() == {"config": (("num.io.threads", "4"),)}
     assert night.exclude == ({"kafka": "3.10", "acks": "-1", "consumer_config": ["client.rack=b"]},)
 
 
@@ -153,7 +156,7 @@ def test_a_corrupt_file_gives_a_result_or_an_error(tmp_path, read, text):
 def test_a_value_stays_as_it_was_typed(tmp_path, typed):
     path = written(tmp_path, f"app-header:\n  a: {typed}\n  {typed}: b")
 
-    for flags in (flags_in(path), night_in(path).common):
+    for flags in (flags_in(path), write_flags(night_in(path).common)):
         assert flags["app_header"] == [f"a={typed}", f"{typed}=b"]
 
 

@@ -18,10 +18,11 @@ from harness.cluster.docker.compose_files.mounts import Copy
 from harness.cluster.docker.compose_files.nodes import find_nodes
 from harness.cluster.docker.compose_files.preview import planned_changes
 from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
-from harness.configuration.overrides import Overrides, configure
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from tests.documented import ROOT
+from tests.scenarios import configured
 
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")
 
@@ -88,7 +89,7 @@ def test_a_listener_is_added_if_none_is_reachable():
 
 
 def test_files_are_merged_and_stored_in_order():
-    cluster = configure("mixed", Overrides(cluster={"compose": SPLIT})).cluster
+    cluster = configured("mixed", cluster={"compose": SPLIT}).cluster
 
     assert (cluster.compose, cluster.brokers) == (tuple(SPLIT), 3)
     assert read_compose_cluster(cluster).nodes[0].properties["num.replica.fetchers"] == "4"
@@ -112,9 +113,9 @@ def test_validate_describes_merged_files_without_an_engine(invoke, monkeypatch, 
 def test_a_night_varies_a_flat_list_and_merges_a_nested_one(tmp_path):
     (tmp_path / "n.yaml").write_text(yaml.safe_dump({"compose": [SPLIT[0], SPLIT]}))
 
-    night = read_night(tmp_path / "n.yaml", below={}, seed=1)
+    night = read_night(tmp_path / "n.yaml", below=RunSettings(), seed=1)
 
-    assert [choice.value for choice in night.choices["compose"]] == [SPLIT[0], SPLIT]
+    assert [choice.written["compose"] for choice in night.choices["compose"]] == [SPLIT[0], SPLIT]
 
 
 START = "bin/kafka-server-start.sh config/server.properties"
@@ -234,8 +235,8 @@ def test_the_native_image_has_no_jvm(fault):
     cluster = {"compose": str(INPUTS / "compose-native.yaml")}
 
     with pytest.raises(UsageError, match="native image has no JVM"):
-        configure("mixed", Overrides(cluster=cluster, faults=(fault,)))
-    assert "GcPause" not in str(configure("mixed", Overrides(cluster=cluster)).schedule.faults)
+        configured("mixed", cluster=cluster, faults=(fault,))
+    assert "GcPause" not in str(configured("mixed", cluster=cluster).schedule.faults)
 
 
 def test_the_programs_service_becomes_instances_that_start_later(tmp_path):

@@ -6,12 +6,10 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.search.sampled_settings import sample_flags
-from harness.cli.settings import scenario_of
 from harness.cluster.docker.launch import launch
 from harness.cluster.outside_cluster import OutsideCluster
 from harness.cluster.pool import ClusterPool
-from harness.configuration.overrides import Overrides, configure, repeated
+from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
@@ -19,15 +17,17 @@ from harness.core.view import PartitionState
 from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured, scenario_of
+from tests.unit.search_fixture import sampled
 
 BOOTSTRAP = "a.example:9092,b.example:9092"
 OUTSIDE = ClusterSpec(kafka="unknown", bootstrap=BOOTSTRAP)
 COMMANDS = "own_command(./break.sh, ./heal.sh, ./look.sh)"
 
 
-def _overrides(**more: Any) -> Overrides:
+def _overrides(**more: Any) -> dict:
     cluster = {"bootstrap": BOOTSTRAP, **more.pop("cluster", {})}
-    return Overrides(cluster=cluster, **more)
+    return dict(cluster=cluster, **more)
 
 
 class _Admin:
@@ -65,17 +65,17 @@ def cluster(tmp_path: Path) -> OutsideCluster:
 
 def test_built_in_faults_are_rejected_in_one_sentence() -> None:
     with pytest.raises(UsageError, match=r"do not support broker_kill, partition, .*own_command"):
-        configure("mixed", _overrides())
+        configured("mixed", **_overrides())
     with pytest.raises(UsageError, match="do not support partition, broker_kill"):
-        configure("leader_cut_and_kill", _overrides())
+        configured("leader_cut_and_kill", **_overrides())
 
     targets = ("controller", "id(1)", "last_restarted")
     with pytest.raises(UsageError, match="controller, last_restarted cannot be resolved"):
-        configure("mixed", _overrides(faults=(COMMANDS,), targets=targets))
+        configured("mixed", **_overrides(faults=(COMMANDS,), targets=targets))
 
 
 def test_commands_of_the_users_break_whom_clients_know() -> None:
-    scenario = configure("mixed", _overrides(faults=(COMMANDS,)))
+    scenario = configured("mixed", **_overrides(faults=(COMMANDS,)))
 
     steps = plan(scenario, 7)
 
@@ -100,11 +100,11 @@ def test_broker_settings_are_rejected_for_external_brokers(
     cluster: dict[str, Any], sentence: str
 ) -> None:
     with pytest.raises(UsageError, match=sentence):
-        configure("undisturbed", _overrides(cluster=cluster))
+        configured("undisturbed", **_overrides(cluster=cluster))
 
 
 def test_a_run_on_it_can_be_repeated(tmp_path: Path) -> None:
-    scenario = configure("undisturbed", _overrides(cluster={"kafka": "3.9.1"}))
+    scenario = configured("undisturbed", **_overrides(cluster={"kafka": "3.9.1"}))
     run_dir = RunDir.create(tmp_path, scenario="undisturbed", seed=7)
     run_dir.update(seed=7, **ScenarioRun(scenario).described())
 
@@ -116,8 +116,8 @@ def test_a_run_on_it_can_be_repeated(tmp_path: Path) -> None:
 
 
 def test_topics_are_called_so_that_others_do_not_meet_them() -> None:
-    workload: Any = configure("undisturbed", _overrides()).workload
-    named: Any = configure("undisturbed", _overrides(workload={"topic": "mine"})).workload
+    workload: Any = configured("undisturbed", **_overrides()).workload
+    named: Any = configured("undisturbed", **_overrides(workload={"topic": "mine"})).workload
 
     assert workload.topic == "kafka-chaos-orders"
     assert named.topic == "mine"
@@ -126,7 +126,7 @@ def test_topics_are_called_so_that_others_do_not_meet_them() -> None:
 def test_a_search_draws_no_settings_of_its_brokers() -> None:
     given = {"bootstrap": BOOTSTRAP, "faults": COMMANDS, "scenario": "search"}
 
-    flags = sample_flags(given, "7/1", clusters="7", cluster=7, kafka="unknown")
+    flags = sampled(given, 7, kafka="unknown")
 
     assert not {"broker_config", "controllers"} & flags.keys()
     assert scenario_of(flags).cluster.bootstrap == BOOTSTRAP

@@ -5,16 +5,16 @@ import re
 import pytest
 import yaml
 
-from harness.cli.settings import scenario_of
 from harness.cluster.docker.compose_files.adapt import adapt_services
 from harness.cluster.docker.compose_files.read import read_compose_cluster
 from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS
 from harness.cluster.docker.topology import render
-from harness.configuration.overrides import repeated
+from harness.configuration.stored_run import repeated
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 
 FILE = """
 services:

@@ -5,13 +5,13 @@ import subprocess
 import pytest
 import yaml
 
-from harness.cli.settings import scenario_of
 from harness.cluster.docker.compose_files.adapt import adapt_compose_file, adapt_services
 from harness.cluster.docker.compose_files.preview import _planned_copies
 from harness.cluster.docker.compose_files.read import read_compose_cluster
 from harness.cluster.docker.compose_files.stages import DEPENDENCIES, FOLLOWERS, JOBS, PROFILE
 from harness.cluster.docker.topology import labels, render
 from harness.core.deployment.needs import cluster_to_start
+from tests.scenarios import scenario_of
 
 KAFKA = {
     "image": "apache/kafka:4.1.0",

@@ -14,11 +14,11 @@ from harness.cluster.evidence.logs import settings_in
 from harness.cluster.node import Node
 from harness.cluster.protocol.admin import round_robin
 from harness.cluster.protocol.zookeeper import ZooKeeper, _partition_state
-from harness.configuration.overrides import Overrides, configure
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.provision.images import compose_folder
 from harness.provision.templates import read_yaml
+from tests.scenarios import configured
 
 
 def rendered(**wanted: Any) -> tuple[Topology, dict[str, Any]]:
@@ -274,12 +274,13 @@ def test_the_pom_has_the_version_and_excludes_old_logging() -> None:
 
 
 def test_idempotence_is_off_where_brokers_do_not_know_it() -> None:
-    old = configure("mixed", Overrides(cluster={"kafka": "0.10.2.2"}))
-    new = configure("mixed", Overrides(cluster={"kafka": "0.11.0.3"}))
+    old = configured("mixed", cluster={"kafka": "0.10.2.2"})
+    new = configured("mixed", cluster={"kafka": "0.11.0.3"})
 
     assert (old.contract.idempotent, new.contract.idempotent) == (False, True)
     with pytest.raises(UsageError, match="does not support idempotent producers"):
-        configure(
+        configured(
             "mixed",
-            Overrides(cluster={"kafka": "0.10.2.2"}, contract={"idempotence": True}),
+            cluster={"kafka": "0.10.2.2"},
+            contract={"idempotence": True},
         )

@@ -10,12 +10,14 @@ import yaml
 from harness.campaigns.search.campaign import Search
 from harness.cli.night_file import describe_night, read_night
 from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import with_topic
+from harness.configuration.configure import with_topic
+from harness.configuration.setting_text import read_flags
 from harness.core.app.model import DUMP, FEED
 from harness.core.fault import describe, fault_traits
 from harness.core.schedule import schedule_of
+from harness.core.settings.record import RunSettings
 from harness.run.nemesis import plan
+from tests.scenarios import scenario_of
 
 FLAGS = {"app": "./billing {bootstrap}", "app_input": "requests", "app_output": "invoices,dead"}
 WORDS = ("--app", "./billing", "--app-input", "orders", "--app-output", "invoices")
@@ -119,12 +121,16 @@ def test_a_night_may_test_a_program(tmp_path):
     }  # fmt: skip
     (tmp_path / "night.yaml").write_text(yaml.safe_dump(night))
 
-    assert describe_night(read_night(tmp_path / "night.yaml", below={}, seed=1)) == (4, [], False)
+    assert describe_night(read_night(tmp_path / "night.yaml", below=RunSettings(), seed=1)) == (
+        4,
+        [],
+        False,
+    )
 
 
 def test_every_run_of_a_search_kills_the_program_and_keeps_its_records_safe():
     flags = {"scenario": "search", "workload": "app", **FLAGS}
-    search = Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7)
+    search = Search(settings=read_flags(flags), kafka="4.4.0", seed=7)
 
     scenarios = [cell.run.scenario for cell in islice(search.cells(), 3)]
 

@@ -2,8 +2,10 @@
 
 import pytest
 
-from harness.cli.settings import scenario_of
+from harness.configuration.broker_defaults import overridden_defaults
 from harness.configuration.client_settings import warn_once
+from harness.configuration.setting_text import BY_FIELD
+from tests.scenarios import scenario_of
 
 
 @pytest.fixture
@@ -55,3 +57,9 @@ def test_the_brokers_of_a_compose_file_get_it_too(tmp_path, warnings):
     )
 
     assert "log.retention.hours=1 in the Compose file does not apply" in warnings(compose=str(file))
+
+
+def test_the_warning_names_a_flag_that_exists():
+    (warning,) = overridden_defaults(scenario_of({}), (("num.partitions", "50"),), None)
+
+    assert warning.endswith(f"use {BY_FIELD['partitions'].flag}.")

@@ -1,15 +1,12 @@
 """--producer-config and --consumer-config."""
 
-import json
-
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from harness.cli.settings import flags_of, scenario_of
-from harness.configuration.overrides import Overrides, configure
+from harness.cli.scenario_file import scenario_flags
 from harness.core.errors import UsageError
 from harness.parsers.client_overrides import KEYS
-from harness.run.scenario_run import settings_of
+from tests.scenarios import configured, restored, scenario_of
 from workloads.clients.client_config import (
     consumer_config,
     overridden,
@@ -44,9 +41,9 @@ def test_librdkafka_without_a_version_replaces_the_client_of_a_scenario(
     client, chosen, monkeypatch
 ):
     scenario = scenario_of({"client": "java:3.9.1"})
-    monkeypatch.setattr("harness.configuration.overrides.SCENARIOS", {"mine": lambda: scenario})
+    monkeypatch.setattr("harness.configuration.configure.SCENARIOS", {"mine": lambda: scenario})
 
-    assert str(configure("mine", Overrides(client=client)).client) == chosen
+    assert str(configured("mine", client=client).client) == chosen
 
 
 def test_keys_that_change_the_guarantees_update_the_contract():
@@ -59,19 +56,17 @@ def test_keys_that_change_the_guarantees_update_the_contract():
 
 
 def test_python_settings_survive_again_and_a_scenario_file():
-    scenario = configure(
+    scenario = configured(
         "mixed",
-        Overrides(
-            producer_config={"enable.idempotence": False, "retry.backoff.ms": 200},
-            consumer_config={"client.rack": "a"},
-        ),
+        producer_config={"enable.idempotence": False, "retry.backoff.ms": 200},
+        consumer_config={"client.rack": "a"},
     )
 
-    again = configure("mixed", Overrides(**json.loads(json.dumps(settings_of(scenario)))))
+    again = restored(scenario)
 
     assert not again.contract.idempotent
     assert again.workload == scenario.workload
-    assert flags_of(scenario)["producer-config"] == ["retry.backoff.ms=200"]
+    assert scenario_flags(scenario)["producer-config"] == ["retry.backoff.ms=200"]
 
 
 def test_offset_reset_latest_is_a_recorded_seek_and_spares_the_group():

@@ -9,16 +9,18 @@ import pytest
 
 from harness.campaigns.nightly.campaign import Night
 from harness.configuration.field_values import field_values
-from harness.configuration.overrides import Overrides, configure, repeated
+from harness.configuration.stored_run import repeated
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
+from harness.core.settings import record
 from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
 from harness.lab.claim_run import ClaimRun
 from harness.run.context import Run
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured, in_format_1
 
-EVERYTHING = Overrides(
+EVERYTHING = dict(
     cluster={
         "kafka": "3.9.1", "brokers": 4, "controllers": 1, "metadata": "kraft", "heap_mib": 300,
         "features": (("metadata.version", 20),), "config": (("num.io.threads", "2"),),
@@ -52,26 +54,24 @@ def folder_of(run: Run, store: Path, *, seed: int = 7) -> RunDir:
 @pytest.mark.parametrize(
     ("name", "overrides"),
     [
-        ("mixed", Overrides()),
+        ("mixed", dict()),
         ("mixed", EVERYTHING),
-        ("weak_spots", Overrides(cluster={"kafka": "0.10.2.2"}, contract={"acks": "0"})),
-        ("leader_cut_and_kill", Overrides(workload_name="transactional", contract={"acks": "all"})),
+        ("weak_spots", dict(cluster={"kafka": "0.10.2.2"}, contract={"acks": "0"})),
+        ("leader_cut_and_kill", dict(workload_name="transactional", contract={"acks": "all"})),
         (
             "mixed",
-            Overrides(
-                workload_name="consumer_group", workload={"churn_s": 4, "partition_eof": True}
-            ),
+            dict(workload_name="consumer_group", workload={"churn_s": 4, "partition_eof": True}),
         ),
         (
             "mixed",
-            Overrides(cluster={"brokers": 1}, contract={"replication_factor": 1, "min_isr": 1}),
+            dict(cluster={"brokers": 1}, contract={"replication_factor": 1, "min_isr": 1}),
         ),
     ],
 )
 def test_a_run_is_repeated_with_every_setting_that_it_had(
-    tmp_path: Path, name: str, overrides: Overrides
+    tmp_path: Path, name: str, overrides: dict
 ) -> None:
-    scenario = configure(name, overrides)
+    scenario = configured(name, **overrides)
     run_dir = folder_of(ScenarioRun(scenario), tmp_path)
 
     again, seed = repeated(run_dir)
@@ -85,9 +85,9 @@ def test_a_run_is_repeated_with_every_setting_that_it_had(
 
 
 def test_a_run_from_before_clients_could_be_chosen_is_repeated(tmp_path: Path) -> None:
-    run_dir = folder_of(ScenarioRun(configure("mixed", Overrides())), tmp_path)
-    settings = run_dir.meta()["settings"]
-    del settings["client"]
+    run_dir = folder_of(ScenarioRun(configured("mixed")), tmp_path)
+    settings = in_format_1(run_dir.meta()["settings"])
+    assert "client" not in settings
     run_dir.update(settings=settings)
 
     assert repeated(run_dir)[0].client is None
@@ -97,7 +97,7 @@ def test_a_run_from_before_clients_could_be_chosen_is_repeated(tmp_path: Path) -
 def test_a_run_of_a_compose_file_is_repeated_with_that_file(tmp_path: Path) -> None:
     compose = tmp_path / "compose.yaml"
     compose.write_text(Path("examples/compose.yaml").read_text(encoding="utf-8"), encoding="utf-8")
-    scenario = configure("mixed", Overrides(cluster={"compose": str(compose)}))
+    scenario = configured("mixed", cluster={"compose": str(compose)})
 
     again, _ = repeated(folder_of(ScenarioRun(scenario), tmp_path))
 
@@ -105,7 +105,7 @@ def test_a_run_of_a_compose_file_is_repeated_with_that_file(tmp_path: Path) -> N
 
 
 def test_the_runs_of_a_night_are_repeated_on_their_own_topics(tmp_path: Path) -> None:
-    night = Night(seed=7, kafka="3.9.1", duration_s=45)
+    night = Night(seed=7, settings=record.settings(kafka="3.9.1", duration_s=45))
 
     for cell in islice(night.cells(), 4):
         again, seed = repeated(folder_of(cell.run, tmp_path, seed=cell.seed))
@@ -124,7 +124,7 @@ def test_the_run_of_a_claim_says_which_command_repeats_it(tmp_path: Path) -> Non
 
 
 def test_a_folder_without_settings_is_refused(tmp_path: Path) -> None:
-    run_dir = folder_of(ScenarioRun(configure("mixed", Overrides())), tmp_path)
+    run_dir = folder_of(ScenarioRun(configured("mixed")), tmp_path)
     meta = run_dir.meta()
     del meta["settings"]
     (run_dir.path / "run.json").write_text(json.dumps(meta))
@@ -145,7 +145,7 @@ def test_a_folder_without_settings_is_refused(tmp_path: Path) -> None:
 def test_invalid_stored_settings_are_rejected(
     tmp_path: Path, where: str, name: str, value: object, sentence: str
 ) -> None:
-    run_dir = folder_of(ScenarioRun(configure("mixed", Overrides())), tmp_path)
+    run_dir = folder_of(ScenarioRun(configured("mixed")), tmp_path)
     meta = run_dir.meta()
     meta["settings"][where][name] = value
     (run_dir.path / "run.json").write_text(json.dumps(meta))
@@ -165,14 +165,29 @@ def test_values_are_read_as_the_types_of_their_fields() -> None:
 @pytest.mark.parametrize(
     ("overrides", "sentence"),
     [
-        (Overrides(max_at_once=0), "concurrent faults must be at least 1, not 0"),
-        (Overrides(available_within_s=0), "availability limit must be above 0, not 0 s"),
-        (Overrides(duration_s=0), "duration of a run must be above 0, not 0 s"),
-        (Overrides(lease_margin_s=0), "lease margin must be above 0, not 0 s"),
+        (dict(max_at_once=0), "concurrent faults must be at least 1, not 0"),
+        (dict(available_within_s=0), "availability limit must be above 0, not 0 s"),
+        (dict(duration_s=0), "duration of a run must be above 0, not 0 s"),
+        (dict(lease_margin_s=0), "lease margin must be above 0, not 0 s"),
     ],
 )
-def test_zero_is_not_taken_for_a_setting_that_was_not_given(
-    overrides: Overrides, sentence: str
-) -> None:
+def test_zero_is_not_taken_for_a_setting_that_was_not_given(overrides: dict, sentence: str) -> None:
     with pytest.raises(UsageError, match=sentence):
-        configure("mixed", overrides)
+        configured("mixed", **overrides)
+
+
+def test_settings_of_a_later_format_are_refused(tmp_path):
+    run_dir = folder_of(ScenarioRun(configured("mixed")), tmp_path)
+    run_dir.update(settings=run_dir.meta()["settings"] | {"format": record.FORMAT + 1})
+
+    with pytest.raises(UsageError, match="upgrade kafka-chaos"):
+        repeated(run_dir)
+
+
+@pytest.mark.parametrize(
+    ("name", "hint"),
+    [("duration", "Did you mean duration_s"), ("brokers", "belongs in cluster="), ("colour", "")],
+)
+def test_an_unknown_argument_of_run_is_rejected(name, hint):
+    with pytest.raises(UsageError, match=f"A run has no argument {name}.*{hint}"):
+        configured("mixed", **{name: 3})

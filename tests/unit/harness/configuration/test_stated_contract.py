@@ -8,12 +8,10 @@ import pytest
 import yaml
 
 import kafka_chaos
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import Overrides, configure
 from harness.configuration.stated_contract import source_lines
 from harness.core.errors import UsageError
-from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
+from tests.scenarios import restored, scenario_of
 from tests.unit.campaign_commands import COMMANDS, run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine  # noqa: F401 (fixtures)
 
@@ -99,9 +97,9 @@ def test_the_weakest_setting_of_a_compose_file_counts(invoke):
 
 @needs_compose
 def test_a_stored_run_repeats_with_the_contract_that_it_had():
-    stored = settings_of(scenario_of({"compose": str(UNSAFE), "unclean_election": "off"}))
+    again = restored(scenario_of({"compose": str(UNSAFE), "unclean_election": "off"}))
 
-    assert not configure("mixed", Overrides(**stored)).contract.unclean_election
+    assert not again.contract.unclean_election
 
 
 def test_plan_prints_the_sources_beside_its_document(invoke):
@@ -134,11 +132,14 @@ def test_campaigns_do_not_vary_what_the_user_states(invoke, machine, monkeypatch
     assert f"{MIN_ISR} 1: from {MIN_ISR}=1 in --broker-config" in err
 
 
-def test_a_search_that_sampled_the_stated_values_can_be_resumed(invoke, machine, monkeypatch):  # noqa: F811
+def test_a_search_that_stored_the_stated_values_can_be_resumed(invoke, machine, monkeypatch):  # noqa: F811
     monkeypatch.setitem(COMMANDS, "search", ("search", *WEAK, *ONE_FAULT, "--seed", "7"))
-    with monkeypatch.context() as earlier_release:
-        earlier_release.setattr("harness.cli.search.stated_flags", lambda _: {})
-        run_until_interrupted(invoke, machine, "search", runs=1)
+    run_until_interrupted(invoke, machine, "search", runs=1)
+    (path,) = Path("runs").glob("*/matrix.json")
+    stored = json.loads(path.read_text())
+    stored["flags"] |= {"min_isr": "1", "unclean_election": "on"}
+    del stored["format"]
+    path.write_text(json.dumps(stored))
 
     run_until_interrupted(invoke, machine, "search", "--resume", runs=1)
 

@@ -1,23 +1,30 @@
 """`--again`, `shrink`, `bisect` and the bug report start from the steps that a run had."""
 
 import json
-from dataclasses import replace
+from dataclasses import fields, replace
+from pathlib import Path
 
 import pytest
 
 from harness.campaigns.narrowing.bisect import on_release
 from harness.cli.report import _whole_scenario
 from harness.cli.scenario_file import read_scenario_file
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import repeated, with_topic
+from harness.configuration.configure import with_topic
+from harness.configuration.setting_text import read_flags
+from harness.configuration.stored_run import repeated
+from harness.core.contract import Contract
 from harness.core.deployment.needs import cluster_to_start
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS
 from harness.core.schedule import schedule_of
+from harness.core.settings.record import FORMAT, all_settings, settings
+from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan, plan_json
 from harness.run.scenario_run import ScenarioRun
 from tests import stored_runs
+from tests.scenarios import document_of, in_format_1, scenario_of
 from tests.unit.fake_pods import discovered
 
 SEED = 5
@@ -58,14 +65,15 @@ def test_every_fault_is_repeated_with_its_steps(name, invoke, tmp_path, monkeypa
     # A later release may sample other steps.
     monkeypatch.setattr("harness.core.pattern.Deck.hold_s_of", lambda *_: 1.0)
 
-    again, seed = repeated(run_dir, consent=of_family)
-    (tmp_path / "report.yaml").write_text(_whole_scenario(run_dir, of_family.get("kube_context")))
+    consent = read_flags(of_family)
+    again, seed = repeated(run_dir, consent)
+    (tmp_path / "report.yaml").write_text(_whole_scenario(run_dir, of_family.get("context")))
     code, reported, err = invoke("plan", "report.yaml", "--json")
 
     assert f'"{name}"' in original
     assert plan_json(again, seed) == original
     assert cluster_to_start(again) == cluster_to_start(scenario)
-    second, _ = repeated(stored(again, tmp_path / "second"), consent=of_family)
+    second, _ = repeated(stored(again, tmp_path / "second"), consent)
     assert plan_json(second, seed) == original
     first_of_shrink = replace(again, schedule=schedule_of(plan(again, seed)))
     assert steps_in(plan_json(first_of_shrink, seed)) == steps_in(original)
@@ -101,7 +109,9 @@ def test_a_checklist_keeps_the_cases_that_it_had_in_their_order(flags, tmp_path)
 
     assert plan_json(again, seed) == plan_json(scenario, SEED)
     assert type(again.schedule.rest) is type(scenario.schedule.rest)
-    assert [step.case.name for step in plan(*repeated(run_dir, "sigterm"))] == ["sigterm"]
+    assert [step.case.name for step in plan(*repeated(run_dir, settings(app_cases="sigterm")))] == [
+        "sigterm"
+    ]
 
 
 @pytest.mark.parametrize(
@@ -138,15 +148,42 @@ def test_gc_pauses_are_those_of_the_runs_release(flags, release, nodes, tmp_path
     brokers = {f"kafka-{n}": {"image": "apache/kafka", "environment": kraft(n)} for n in (1, 2, 3)}
     (tmp_path / "compose.yaml").write_text(json.dumps({"services": brokers}))
     run_dir = stored(scenario_of(flags), tmp_path)
-    settings = run_dir.meta()["settings"]
+    old = in_format_1(run_dir.meta()["settings"])
     if release == "1.1.0":
-        settings["cluster"].pop("coverage", None)
-    run_dir.update(settings=settings, versions={"kafka-chaos": release})
+        old["cluster"].pop("coverage", None)
+    run_dir.update(settings=old, versions={"kafka-chaos": release})
 
     again, seed = repeated(run_dir)
     twice, _ = repeated(stored(again, tmp_path / "second"))
 
     assert {step.fault.nodes for each in (again, twice) for step in plan(each, seed)} == {nodes}
+
+
+@pytest.mark.parametrize("name", [stored_runs.DUPLICATE, stored_runs.LOST_ORDERS])
+def test_a_run_of_format_1_is_repeated_with_the_settings_that_it_stored(name, tmp_path):
+    run_dir = RunDir(stored_runs.unpack(name, tmp_path))
+    old = run_dir.meta()["settings"]
+
+    again, seed = repeated(run_dir)
+
+    new = in_format_1(document_of(again))
+    for part in ("cluster", "contract", "workload"):
+        assert new[part].items() >= {
+            (key, value) for key, value in old[part].items()
+            if isinstance(value, str | int | float) and key != "cgroup_access"
+        }  # fmt: skip
+    assert steps_in(plan_json(again, seed)) == steps_in((run_dir.path / "plan.json").read_text())
+
+
+def test_the_format_number_rises_if_a_stored_name_is_removed_or_changes_its_syntax():
+    """Raise FORMAT, add the step to `upgrade`, and store the names under the new number."""
+    kinds = (ClusterSpec, Contract, *WORKLOADS.values())
+    names = {f"{kind.__name__}.{each.name}" for kind in kinds for each in fields(kind)}
+    names |= {f"{each.flag} {each.field} {each.syntax}" for each in all_settings()}
+
+    stored = Path(stored_runs.__file__).with_name(f"settings-format-{FORMAT}.txt")
+
+    assert set(stored.read_text().splitlines()) - names == set()
 
 
 def kraft(number):

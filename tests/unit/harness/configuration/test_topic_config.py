@@ -2,14 +2,15 @@
 
 import pytest
 
-from harness.cli.scenario_file import read_scenario_file
-from harness.cli.settings import flags_of, scenario_of
-from harness.configuration.overrides import Overrides, configure
+from harness.cli.scenario_file import read_scenario_file, scenario_flags
+from harness.configuration.configure import configure
 from harness.core.errors import UsageError
+from harness.core.settings.record import settings
+from harness.core.settings.samples import declared_samples
 from harness.core.workload import WORKLOADS
-from harness.core.workload_settings import declared_samples
 from harness.journals.topic_cleanup import TopicCleanup
-from harness.run.scenario_run import ScenarioRun, settings_of
+from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured, restored, scenario_of
 
 
 def run_of(*config, **flags):
@@ -29,11 +30,11 @@ def test_the_users_settings_override_the_workloads():
 
 
 def test_python_takes_a_mapping_and_a_run_can_be_repeated():
-    scenario = configure("mixed", Overrides(topic_config={"segment.ms": 200}))
+    scenario = configured("mixed", topic_config={"segment.ms": 200})
 
     assert config_of(ScenarioRun(scenario))["segment.ms"] == "200"
-    assert flags_of(scenario)["topic-config"] == ["segment.ms=200"]
-    assert settings_of(scenario)["workload"]["topic_config"] == (("segment.ms", "200"),)
+    assert scenario_flags(scenario)["topic-config"] == ["segment.ms=200"]
+    assert restored(scenario).workload == scenario.workload
 
 
 def test_a_scenario_file_takes_a_mapping(tmp_path):
@@ -89,7 +90,7 @@ def test_unverifiable_topic_settings_are_rejected_before_the_start(config, flags
 def test_every_sampled_value_can_run(workload):
     for sample in declared_samples(WORKLOADS[workload]):
         for value in sample.values:
-            assert scenario_of({"workload": workload, sample.name: value}).workload
+            assert configure(settings(workload_name=workload, **{sample.name: value})).workload
 
 
 @pytest.mark.parametrize(

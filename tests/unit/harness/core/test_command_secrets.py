@@ -10,17 +10,18 @@ from harness.app_records.render import Renderer
 from harness.app_records.templates import SAMPLE_RUN, stored_header
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import scenario_text
-from harness.cli.settings import scenario_of
 from harness.configuration.descriptions import parse_fault
 from harness.configuration.secret_flags import hidden
 from harness.core.errors import UsageError
 from harness.core.secrets import commands as command_secrets
 from harness.core.secrets.commands import hide_passwords, with_passwords
 from harness.core.secrets.masking import MASKS, Masks
+from harness.core.settings.record import RunSettings
 from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 
 DUMP = "PGPASSWORD=tiger42 psql -c 'select 1'"
 APP = {"app": "./worker", "app_input": "in", "app_dump": DUMP}
@@ -121,7 +122,7 @@ def test_a_campaign_gets_no_password(tmp_path):
         json.dumps({**APP, "faults": [FAULT, "app_kill"], "app_header": [HEADER]})
     )
 
-    assert "tiger" not in repr(read_night(tmp_path / "n.yaml", below={}, seed=1))
+    assert "tiger" not in repr(read_night(tmp_path / "n.yaml", below=RunSettings(), seed=1))
     assert parse_fault(hidden("faults", FAULT)) == parse_fault(FAULT)
 
 
@@ -144,7 +145,7 @@ def test_repeating_a_run_names_the_flag_to_give_again(invoke, stored_run, words,
 
 @pytest.mark.parametrize("source", ["flag", "setting", "project", "variable"])
 def test_the_password_is_read_from_its_source(invoke, stored_run, monkeypatch, passwords, source):
-    stored = RunDir(Path(stored_run)).meta()["settings"]["workload"]["app_dump"]
+    stored = RunDir(Path(stored_run)).meta()["settings"]["program"]["app_dump"]
     given = ["--app-dump", DUMP] if source == "flag" else []
     if source == "setting":
         monkeypatch.setenv("KAFKA_CHAOS_APP_DUMP", DUMP)

@@ -2,7 +2,6 @@
 
 import hashlib
 import io
-import json
 import subprocess
 import sys
 import tarfile
@@ -15,8 +14,8 @@ import yaml
 
 from harness.campaigns.compare.run_sets import read_side
 from harness.campaigns.narrowing.bisect import on_release
-from harness.cli.settings import flags_of
-from harness.configuration.overrides import Overrides, configure, repeated
+from harness.cli.scenario_file import scenario_flags
+from harness.configuration.stored_run import repeated
 from harness.core.builds.distribution import read_distribution
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -24,7 +23,7 @@ from harness.core.version import numbers
 from harness.journals.run_dir import RunDir
 from harness.provision import derived_images
 from harness.provision.versions import reject_unknown_versions
-from harness.run.scenario_run import settings_of
+from tests.scenarios import configured, document_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
 
@@ -147,12 +146,12 @@ def test_conflicting_flags_are_a_usage_error(invoke, build, flags, message):
 @pytest.mark.parametrize("use", ["kafka_dist", "upgrade"])
 def test_a_repeated_run_notices_a_changed_file(tmp_path, build, use):
     overrides = {
-        "kafka_dist": Overrides(cluster={"kafka_dist": str(build)}),
-        "upgrade": Overrides(faults=(f"upgrade({build})",)),
+        "kafka_dist": dict(cluster={"kafka_dist": str(build)}),
+        "upgrade": dict(faults=(f"upgrade({build})",)),
     }
-    scenario = configure("mixed", overrides[use])
+    scenario = configured("mixed", **overrides[use])
     run_dir = RunDir.create(tmp_path / "runs", scenario="mixed", seed=1)
-    run_dir.update(scenario="mixed", seed=1, settings=json.loads(json.dumps(settings_of(scenario))))
+    run_dir.update(scenario="mixed", seed=1, settings=document_of(scenario))
     assert repeated(run_dir) == (scenario, 1)
 
     tarball(build, text="another")
@@ -170,8 +169,8 @@ def test_a_file_that_changes_before_the_start_is_rejected(build):
 
 
 def test_a_scenario_file_keeps_the_build(invoke, build, tmp_path):
-    scenario = configure("mixed", Overrides(cluster={"kafka_dist": str(build)}))
-    (file := tmp_path / "mine.yaml").write_text(yaml.safe_dump(flags_of(scenario)))
+    scenario = configured("mixed", cluster={"kafka_dist": str(build)})
+    (file := tmp_path / "mine.yaml").write_text(yaml.safe_dump(scenario_flags(scenario)))
     assert invoke("plan", str(file))[0] == 0
 
     tarball(build, text="another")
@@ -193,7 +192,7 @@ def test_each_build_and_pair_has_its_own_image(monkeypatch, tmp_path, build):
 
 
 def test_bisect_leaves_the_build_for_releases(build):
-    scenario = configure("mixed", Overrides(cluster={"kafka_dist": str(build)}))
+    scenario = configured("mixed", cluster={"kafka_dist": str(build)})
 
     assert on_release(scenario, "4.3.1").cluster.distribution() is None
     with pytest.raises(UsageError, match="set --bad"):

@@ -1,7 +1,6 @@
 """--kafka-patch: which jars are accepted, how runs are named, and that a change is noticed."""
 
 import hashlib
-import json
 import struct
 import subprocess
 import sys
@@ -17,12 +16,13 @@ from harness.campaigns.compare.run_sets import read_side
 from harness.campaigns.narrowing.bisect import on_release
 from harness.campaigns.shared.resume import on_default_kafka
 from harness.cli.night_file import read_night
-from harness.cli.settings import flags_of, scenario_of
-from harness.configuration.overrides import Overrides, configure, repeated
+from harness.cli.scenario_file import scenario_flags
+from harness.configuration.stored_run import repeated
 from harness.core.builds.patch import read_patch
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
+from harness.core.settings.record import RunSettings
 from harness.core.version import DEFAULT_KAFKA, numbers
 from harness.journals.run_dir import RunDir
 from harness.lab.claim import find_claim
@@ -30,7 +30,7 @@ from harness.lab.claim_run import ClaimRun
 from harness.lab.variation import Variation
 from harness.provision import derived_images
 from harness.provision.versions import reject_unknown_versions
-from harness.run.scenario_run import settings_of
+from tests.scenarios import configured, document_of, scenario_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
 from tests.unit.harness.core.test_distribution import VERSION, tarball
@@ -162,13 +162,13 @@ def test_a_patch_for_another_version_is_rejected_before_the_start(fix):
 def test_a_repeated_run_notices_a_changed_jar(tmp_path, fix, use):
     build = str(tarball(tmp_path / "kafka.tgz"))
     overrides = {
-        "release": Overrides(cluster={"kafka_patch": fix}),
-        "build": Overrides(cluster={"kafka_patch": fix, "kafka_dist": build}),
-        "upgrade": Overrides(faults=(f"upgrade(patch={fix})",)),
+        "release": dict(cluster={"kafka_patch": fix}),
+        "build": dict(cluster={"kafka_patch": fix, "kafka_dist": build}),
+        "upgrade": dict(faults=(f"upgrade(patch={fix})",)),
     }
-    scenario = configure("mixed", overrides[use])
+    scenario = configured("mixed", **overrides[use])
     run_dir = RunDir.create(tmp_path / "runs", scenario="mixed", seed=1)
-    run_dir.update(scenario="mixed", seed=1, settings=json.loads(json.dumps(settings_of(scenario))))
+    run_dir.update(scenario="mixed", seed=1, settings=document_of(scenario))
     assert repeated(run_dir) == (scenario, 1)
 
     write_jar(fix, number=2)
@@ -189,12 +189,12 @@ def test_a_jar_that_changes_before_the_start_is_rejected(fix, tmp_path):
 
 
 def test_scenario_files_and_night_files_notice_a_changed_jar(invoke, fix, tmp_path):
-    scenario = configure("mixed", Overrides(cluster={"kafka_patch": fix}))
-    (file := tmp_path / "mine.yaml").write_text(yaml.safe_dump(flags_of(scenario)))
+    scenario = configured("mixed", cluster={"kafka_patch": fix})
+    (file := tmp_path / "mine.yaml").write_text(yaml.safe_dump(scenario_flags(scenario)))
     (night_file := tmp_path / "night.yaml").write_text(
         yaml.safe_dump({"kafka-patch": fix, "acks": ["all", "1"]})
     )
-    night = read_night(night_file, below={}, seed=1)
+    night = read_night(night_file, below=RunSettings(), seed=1)
     settings = night.asked()
     assert invoke("plan", str(file))[0] == 0
 
@@ -247,9 +247,9 @@ def test_bisect_leaves_the_patch_for_releases(fix):
 
 
 def test_a_resumed_campaign_patches_the_version_that_was_the_default(fix):
-    make = on_default_kafka(scenario_of, "4.3.1")
+    make = on_default_kafka("4.3.1")
 
-    assert make({"kafka_patch": fix}, None).cluster.kafka == "4.3.1" + suffix(fix)
+    assert make(RunSettings().replace(kafka_patch=fix)).cluster.kafka == "4.3.1" + suffix(fix)
 
 
 def test_a_patch_varies_a_claim(fix):

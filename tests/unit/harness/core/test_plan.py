@@ -1,6 +1,5 @@
 """Schedules: the same seed gives the same plan, byte for byte, and never too much at once."""
 
-import json
 import os
 import subprocess
 import sys
@@ -29,7 +28,6 @@ from faults.scheduling.targets import (
 )
 from faults.support import checks
 from harness.configuration.descriptions import parse_fault, parse_target
-from harness.configuration.overrides import Overrides, configure
 from harness.core import schedule
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC
@@ -41,20 +39,21 @@ from harness.core.scenario import SCENARIOS, Step
 from harness.core.schedule import Mix, Script
 from harness.core.workload import TimeLimited
 from harness.run.nemesis import plan, plan_json, with_run_ids
-from harness.run.scenario_run import ScenarioRun, settings_of
+from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured, restored
 from workloads.consumer_group import ConsumerGroup
 from workloads.send_poll import SendPoll
 from workloads.transactional import Transactional
 
 PLANS = """
 import sys
-from harness.configuration.overrides import Overrides, configure
+from tests.scenarios import configured
 from harness.core.scenario import SCENARIOS
 from harness.run.nemesis import plan_json
-app = Overrides(workload={"app": "./a", "app_input": "in", "app_output": "out"})
-asked = [(name, app if name in ("app", "checklist") else Overrides()) for name in SCENARIOS]
-for name, overrides in [*asked, ("mixed", Overrides(workload_name="consumer_group"))]:
-    scenario = configure(name, overrides)
+app = dict(workload={"app": "./a", "app_input": "in", "app_output": "out"})
+asked = [(name, app if name in ("app", "checklist") else dict()) for name in SCENARIOS]
+for name, overrides in [*asked, ("mixed", dict(workload_name="consumer_group"))]:
+    scenario = configured(name, **overrides)
     sys.stdout.write(plan_json(scenario, 7))
 """
 
@@ -77,14 +76,14 @@ def test_the_same_seed_gives_the_same_bytes_in_another_process() -> None:
 
 
 def test_another_seed_gives_another_plan() -> None:
-    scenario = configure("mixed", Overrides())
+    scenario = configured("mixed")
 
     assert len({str(plan(scenario, seed)) for seed in range(20)}) == 20
 
 
 @pytest.mark.parametrize("seed", range(30))
 def test_a_minute_of_the_default_mix_has_every_fault(seed: int) -> None:
-    steps = plan(configure("mixed", Overrides()), seed)
+    steps = plan(configured("mixed"), seed)
 
     assert {type(step.fault).__name__ for step in steps} == {
         "BrokerKill",
@@ -109,19 +108,19 @@ def test_faults_of_a_mix_never_overlap_and_end_in_time(gap_s: float, seed: int) 
 
 
 def test_shorter_gaps_leave_time_for_more_faults() -> None:
-    plain = plan(configure("mixed", Overrides(duration_s=300)), 1)
+    plain = plan(configured("mixed", duration_s=300), 1)
 
-    assert len(plan(configure("mixed", Overrides(duration_s=300, gap_s=0.5)), 1)) > len(plain)
+    assert len(plan(configured("mixed", duration_s=300, gap_s=0.5), 1)) > len(plain)
 
 
 def test_a_gap_below_nothing_is_refused() -> None:
     with pytest.raises(UsageError, match="gap must be 0 or more, not -1 s"):
-        configure("mixed", Overrides(gap_s=-1))
+        configured("mixed", gap_s=-1)
 
 
 @pytest.mark.parametrize("seed", range(5))
 def test_only_link_faults_target_pairs(seed: int) -> None:
-    scenario = configure("mixed", Overrides(faults=("link", "broker_kill"), duration_s=120))
+    scenario = configured("mixed", faults=("link", "broker_kill"), duration_s=120)
 
     for step in plan(scenario, seed):
         assert isinstance(step.target, LeaderAndFollower) == isinstance(step.fault, Link)
@@ -136,7 +135,7 @@ def test_a_link_without_a_second_replica_is_refused() -> None:
     alone = {"replication_factor": 1, "min_isr": 1}
 
     with pytest.raises(UsageError, match="leader and a follower"):
-        configure("mixed", Overrides(faults=("link",), contract=alone))
+        configured("mixed", faults=("link",), contract=alone)
 
 
 @pytest.mark.parametrize(
@@ -186,10 +185,10 @@ def test_an_unknown_target_is_rejected_with_a_message(text: str, words: str) -> 
 
 
 def test_targets_and_holds_follow_the_settings_and_are_repeatable() -> None:
-    asked = Overrides(targets=("id(2)", "leader_of(partition=1)"), hold_s=(2.0, 3.0))
+    asked = dict(targets=("id(2)", "leader_of(partition=1)"), hold_s=(2.0, 3.0))
 
-    scenario = configure("mixed", asked)
-    again = configure("mixed", Overrides(**json.loads(json.dumps(settings_of(scenario)))))
+    scenario = configured("mixed", **asked)
+    again = restored(scenario)
 
     steps = plan(scenario, 7)
     assert {step.target for step in steps} == {BrokerOfId(2), LeaderOf("orders", 1)}
@@ -210,16 +209,15 @@ def test_targets_and_holds_follow_the_settings_and_are_repeatable() -> None:
 def test_a_target_that_names_no_group_or_id_has_that_of_the_workload(
     workload: str, text: str, target: Target
 ) -> None:
-    asked = Overrides(
+    asked = dict(
         workload_name=workload, workload={"topic": "payments"}, targets=(text, "follower_of")
     )
 
-    scenario = configure("mixed", asked)
+    scenario = configured("mixed", **asked)
 
     assert isinstance(scenario.schedule, Mix)
     assert scenario.schedule.targets == (target, FollowerOf("payments"))
-    again = Overrides(**json.loads(json.dumps(settings_of(scenario))))
-    assert plan_json(configure("mixed", again), 7) == plan_json(scenario, 7)
+    assert plan_json(restored(scenario), 7) == plan_json(scenario, 7)
 
 
 @pytest.mark.parametrize(
@@ -235,7 +233,7 @@ def test_a_target_of_a_group_or_id_that_there_is_not_is_refused(
     workload: str, text: str, words: str
 ) -> None:
     with pytest.raises(UsageError, match=words):
-        configure("mixed", Overrides(workload_name=workload, targets=(text,)))
+        configured("mixed", workload_name=workload, targets=(text,))
 
 
 STEPS = (
@@ -248,7 +246,7 @@ STEPS = (
 
 
 def test_steps_that_name_no_group_have_that_of_the_workload() -> None:
-    scenario = configure("mixed", Overrides(workload_name="consumer_group", steps=STEPS))
+    scenario = configured("mixed", workload_name="consumer_group", steps=STEPS)
 
     first, second, third = plan(scenario, 7)
     assert first.target == CoordinatorOf("orders-group")
@@ -262,7 +260,7 @@ def test_steps_that_name_no_transactional_id_have_the_first_of_the_workload() ->
     event = {"event": "transaction_coordinator_elected"}
     steps = ({**STEPS[1], "after": event},)
 
-    scenario = configure("mixed", Overrides(workload_name="transactional", steps=steps))
+    scenario = configured("mixed", workload_name="transactional", steps=steps)
 
     (step,) = plan(scenario, 7)
     assert step.after is not None
@@ -275,7 +273,7 @@ def test_a_run_aims_at_the_id_that_its_producer_uses_and_leaves_a_users_id_alone
         {**own, "after": {"event": "transaction_coordinator_elected"}},
         {**own, "target": "transaction_coordinator_of(transactional_id=billing)"},
     )
-    scenario = configure("mixed", Overrides(workload_name="transactional", steps=steps))
+    scenario = configured("mixed", workload_name="transactional", steps=steps)
 
     first, second = with_run_ids(plan(scenario, 7), scenario, "a1b2")
 
@@ -289,7 +287,7 @@ def test_a_step_that_speaks_of_a_group_that_there_is_not_is_refused(
     step: dict[str, object],
 ) -> None:
     with pytest.raises(UsageError, match="in a step needs the run's group"):
-        configure("mixed", Overrides(steps=(step,)))
+        configured("mixed", steps=(step,))
 
 
 @pytest.mark.parametrize(
@@ -301,11 +299,11 @@ def test_a_step_that_speaks_of_a_group_that_there_is_not_is_refused(
     ],
 )
 def test_a_search_hits_the_coordinators_that_there_are(workload: str, own: set[Target]) -> None:
-    scenario = configure("search", Overrides(workload_name=workload))
+    scenario = configured("search", workload_name=workload)
 
     assert isinstance(scenario.schedule, Mix)
     targets = set(scenario.schedule.targets)
-    everywhere = configure("search", Overrides()).schedule
+    everywhere = configured("search").schedule
     assert isinstance(everywhere, Mix)
     assert targets - set(everywhere.targets) == own
     hit = {step.target for seed in range(100) for step in plan(scenario, seed)}
@@ -314,11 +312,11 @@ def test_a_search_hits_the_coordinators_that_there_are(workload: str, own: set[T
 
 def test_a_script_takes_no_targets() -> None:
     with pytest.raises(UsageError, match="which --targets and --hold cannot change"):
-        configure("weak_spots", Overrides(targets=("all",), hold_s=(1.0, 2.0)))
+        configured("weak_spots", targets=("all",), hold_s=(1.0, 2.0))
 
 
 def test_most_holds_of_the_default_mix_pass_a_limit_of_its_cluster() -> None:
-    scenario = configure("mixed", Overrides())
+    scenario = configured("mixed")
 
     limits = detection_timeouts_s(scenario.cluster)
     holds = [step.hold_s for seed in range(50) for step in plan(scenario, seed)]
@@ -331,7 +329,7 @@ def test_most_holds_of_the_default_mix_pass_a_limit_of_its_cluster() -> None:
 
 @pytest.mark.parametrize(("kafka", "limits"), [("0.10.2.2", (4.0, 4.5)), ("3.9.1", (3.0, 4.5))])
 def test_short_limits_are_those_of_the_version(kafka: str, limits: tuple[float, ...]) -> None:
-    scenario = configure("mixed", Overrides(cluster={"kafka": kafka}))
+    scenario = configured("mixed", cluster={"kafka": kafka})
 
     assert detection_timeouts_s(scenario.cluster) == limits
 
@@ -347,7 +345,7 @@ def test_without_settings_the_limits_are_the_defaults_of_the_version(
 
 
 def test_a_broker_with_short_heartbeats_does_not_exit_while_the_harness_waits_for_it() -> None:
-    config = dict(configure("mixed", Overrides()).cluster.config)
+    config = dict(configured("mixed").cluster.config)
 
     assert int(config["initial.broker.registration.timeout.ms"]) > 1000 * checks._RESTART_S
 
@@ -355,7 +353,7 @@ def test_a_broker_with_short_heartbeats_does_not_exit_while_the_harness_waits_fo
 def test_user_settings_override_the_short_timeouts() -> None:
     longer = {"config": (("broker.session.timeout.ms", "7000"),)}
 
-    scenario = configure("mixed", Overrides(cluster=longer))
+    scenario = configured("mixed", cluster=longer)
 
     assert detection_timeouts_s(scenario.cluster) == (7.0, 4.5)
 
@@ -393,7 +391,7 @@ def test_a_workload_reports_the_limits_of_its_clients(
 def test_a_search_draws_around_the_limits_of_the_workloads_clients(
     name: str, limits: tuple[float, ...]
 ) -> None:
-    scenario = configure(name, Overrides(workload_name="transactional"))
+    scenario = configured(name, workload_name="transactional")
 
     assert isinstance(scenario.schedule, Mix)
     assert scenario.schedule.client_limits_s == limits
@@ -401,7 +399,7 @@ def test_a_search_draws_around_the_limits_of_the_workloads_clients(
 
 def test_every_fault_of_the_suites_mix_has_its_turn() -> None:
     faults = ("broker_kill", "partition(listener=replication)", "broker_pause", "gc_pause")
-    scenario = configure("mixed", Overrides(faults=faults, duration_s=48))
+    scenario = configured("mixed", faults=faults, duration_s=48)
 
     assert len({step.fault for step in plan(scenario, 7)}) == len(faults)
 
@@ -441,7 +439,7 @@ def test_a_limit_of_no_time_is_refused(wrong: dict[str, tuple[float, ...]]) -> N
 
 def test_a_run_too_short_for_one_fault_is_refused() -> None:
     with pytest.raises(UsageError, match="too short"):
-        plan(configure("mixed", Overrides(duration_s=3)), 7)
+        plan(configured("mixed", duration_s=3), 7)
 
 
 def test_whether_a_run_is_too_short_is_not_a_matter_of_its_seed() -> None:
@@ -461,29 +459,30 @@ def test_a_run_too_short_for_its_script_is_refused() -> None:
 
 def test_a_script_rejects_other_faults() -> None:
     with pytest.raises(UsageError, match="has fixed steps"):
-        configure("leader_cut_and_kill", Overrides(faults=("broker_kill",)))
+        configured("leader_cut_and_kill", faults=("broker_kill",))
 
 
 def test_more_replicas_than_brokers_are_refused() -> None:
     with pytest.raises(UsageError, match="needs as many brokers"):
-        configure("mixed", Overrides(cluster={"brokers": 2}))
+        configured("mixed", cluster={"brokers": 2})
 
 
 def test_a_setting_that_the_workload_lacks_is_refused() -> None:
     with pytest.raises(UsageError, match="has no colour"):
-        configure("mixed", Overrides(workload={"colour": "blue"}))
+        configured("mixed", workload={"colour": "blue"})
 
 
 def test_only_acks_all_may_lose_nothing_under_the_control() -> None:
     for acks, provoked in (("0", {"lost-write"}), ("1", {"lost-write"}), ("all", set())):
-        scenario = configure("leader_cut_and_kill", Overrides(contract={"acks": acks}))
+        scenario = configured("leader_cut_and_kill", contract={"acks": acks})
         assert scenario.provokes(scenario.contract) == provoked
 
 
 def test_a_single_node_is_never_partitioned() -> None:
-    scenario = configure(
+    scenario = configured(
         "mixed",
-        Overrides(cluster={"brokers": 1}, contract={"replication_factor": 1, "min_isr": 1}),
+        cluster={"brokers": 1},
+        contract={"replication_factor": 1, "min_isr": 1},
     )
 
     steps = plan(scenario, 7)
@@ -494,22 +493,20 @@ def test_a_single_node_is_never_partitioned() -> None:
 
 def test_cutting_the_links_of_a_single_node_is_refused() -> None:
     with pytest.raises(UsageError, match="no links to partition"):
-        configure(
+        configured(
             "mixed",
-            Overrides(
-                cluster={"brokers": 1},
-                contract={"replication_factor": 1, "min_isr": 1},
-                faults=("partition",),
-            ),
+            cluster={"brokers": 1},
+            contract={"replication_factor": 1, "min_isr": 1},
+            faults=("partition",),
         )
 
 
 def test_another_workload_keeps_the_topic_that_the_scenario_speaks_of() -> None:
-    scenario = configure(
+    scenario = configured(
         "leader_cut_and_kill",
-        Overrides(
-            contract={"acks": "all"}, workload_name="transactional", workload={"producers": 3}
-        ),
+        contract={"acks": "all"},
+        workload_name="transactional",
+        workload={"producers": 3},
     )
 
     assert scenario.workload == Transactional(topic="orders", partitions=1, producers=3)
@@ -517,7 +514,7 @@ def test_another_workload_keeps_the_topic_that_the_scenario_speaks_of() -> None:
 
 def test_a_workload_that_there_is_not_is_refused_with_those_that_there_are() -> None:
     with pytest.raises(UsageError, match=r"no workload 'transactionl'\. Did you mean 'transac"):
-        configure("mixed", Overrides(workload_name="transactionl"))
+        configured("mixed", workload_name="transactionl")
 
 
 @pytest.mark.parametrize(
@@ -532,14 +529,16 @@ def test_transactions_need_idempotence_and_a_kafka_that_knows_them(
     contract: dict[str, object], kafka: str, message: str
 ) -> None:
     with pytest.raises(UsageError, match=message):
-        configure(
+        configured(
             "mixed",
-            Overrides(workload_name="transactional", contract=contract, cluster={"kafka": kafka}),
+            workload_name="transactional",
+            contract=contract,
+            cluster={"kafka": kafka},
         )
 
 
 def test_run_json_lists_the_read_uncommitted_clients() -> None:
-    scenario = configure("mixed", Overrides(workload_name="transactional"))
+    scenario = configured("mixed", workload_name="transactional")
 
     told = ScenarioRun(scenario).described()
 

@@ -11,10 +11,10 @@ import pytest
 
 from harness.campaigns.nightly.campaign import Night
 from harness.cluster.docker.docker_cluster import DockerCluster
-from harness.configuration.overrides import Overrides, configure
 from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
+from harness.core.settings import record
 from harness.core.support.progress import Progress
 from harness.core.workload import ClientSpec
 from harness.journals.run_dir import RunDir
@@ -22,6 +22,7 @@ from harness.provision import client_packages, python_packages
 from harness.provision.versions import reject_unknown_versions
 from harness.run.context import Phases, RunContext
 from harness.security.access import Access
+from tests.scenarios import configured
 from workloads.clients.control import loaded_library
 
 LIBRARY = ClientLibrary(version="2.13.0")
@@ -65,11 +66,11 @@ def test_the_java_client_renews_the_epoch_of_each_transaction_since_4_0(
 )
 def test_an_invalid_library_name_is_rejected_with_the_syntax(text: str, sentence: str) -> None:
     with pytest.raises(UsageError, match=sentence):
-        configure("mixed", Overrides(client=text))
+        configured("mixed", client=text)
 
 
 def test_every_nightly_run_uses_the_requested_client() -> None:
-    cells = Night(seed=7, client="librdkafka:2.13.0").cells()
+    cells = Night(seed=7, settings=record.settings(client="librdkafka:2.13.0")).cells()
 
     assert [next(cells).run.client for _ in range(3)] == [LIBRARY] * 3
 

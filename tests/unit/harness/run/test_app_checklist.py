@@ -16,8 +16,8 @@ import kafka_chaos
 from faults.app_bad_input import AppBadInput
 from faults.app_write_error import AppWriteError
 from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.cli.settings import scenario_of
-from harness.configuration.overrides import repeated
+from harness.configuration.setting_text import read_flags
+from harness.configuration.stored_run import repeated
 from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.case import CASES
 from harness.core.app.model import APP, DUMP, FEED
@@ -26,7 +26,6 @@ from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.core.schedule import schedule_of, with_all_cases
 from harness.journals.app import AppCase
-from harness.journals.records import as_json
 from harness.run.app import actions
 from harness.run.app.app_run import AppRun, run_of
 from harness.run.app.applicability import limit_s, why_untried
@@ -34,8 +33,8 @@ from harness.run.app.by_queries import ByQueries
 from harness.run.app.checklist import ChecklistRun
 from harness.run.app.matching import Settled
 from harness.run.nemesis import plan, plan_json
-from harness.run.scenario_run import settings_of
 from tests.documented import ROOT
+from tests.scenarios import document_of, scenario_of
 from verifiers.verdict.app_cases import with_cases
 from verifiers.verdict.attempts import counted_faults
 
@@ -98,14 +97,14 @@ def test_wrong_cases_are_rejected(settings, message):
 
 def test_a_stored_run_and_a_scenario_file_keep_their_cases(tmp_path):
     scenario = scenario_of(FLAGS | {"app_cases": "all"})
-    stored = {"scenario": "app", "seed": 1, "settings": as_json(settings_of(scenario))}
+    stored = {"scenario": "app", "seed": 1, "settings": document_of(scenario)}
     run_dir = SimpleNamespace(meta=lambda: stored, path=tmp_path)
     (tmp_path / "s.yaml").write_text(scenario_text(scenario, 1))
     file = read_scenario_file(tmp_path / "s.yaml")
 
     assert scenario_of({**file.settings, "steps": file.steps}).schedule == scenario.schedule
     assert repeated(run_dir)[0].schedule == scenario.schedule
-    assert names(repeated(run_dir, "sigterm")[0]) == ["sigterm"]
+    assert names(repeated(run_dir, read_flags({"app_cases": "sigterm"}))[0]) == ["sigterm"]
 
 
 def test_only_a_scenario_with_a_program_gets_the_run_of_an_application():
@@ -116,7 +115,7 @@ def test_only_a_scenario_with_a_program_gets_the_run_of_an_application():
 def test_a_duration_is_filled_with_the_faults_that_the_mix_alone_would_have(tmp_path):
     filled = scenario_of(FLAGS | {"duration": "1h"})
     mix = scenario_of(FLAGS | {"duration": "1h", "gap": "3s"})
-    stored = {"scenario": "app", "seed": 1, "settings": as_json(settings_of(filled))}
+    stored = {"scenario": "app", "seed": 1, "settings": document_of(filled)}
 
     again, _ = repeated(SimpleNamespace(meta=lambda: stored, path=tmp_path))
 

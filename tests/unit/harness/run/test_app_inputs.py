@@ -12,14 +12,16 @@ import pytest
 from faults.own_command import OwnCommand
 from harness.cli.file_kinds import kind_of_file
 from harness.cli.night_file import read_night
-from harness.cli.settings import as_given, scenario_of
+from harness.cli.settings import as_given
 from harness.configuration.descriptions import parse_fault, split_calls
 from harness.configuration.field_values import choices_of
-from harness.configuration.overrides import repeated
+from harness.configuration.stored_run import repeated
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, brief, describe
+from harness.core.settings.record import RunSettings
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 
 APP = {"app": "./worker", "app_input": "in", "app_output": "out"}
 FLAGS = ("--app", "./worker", "--app-input", "in", "--app-output", "out")
@@ -146,7 +148,9 @@ def test_a_list_is_the_words_of_a_command(tmp_path):
     path.write_text(f"app: [python, my worker.py, 2]\n{TOPICS}")
 
     assert kind_of_file(path) == "scenario"
-    assert read_night(path, below={}, seed=1).common["app"] == "python 'my worker.py' 2"
+    assert (
+        read_night(path, below=RunSettings(), seed=1).common.get("app") == "python 'my worker.py' 2"
+    )
     assert as_given(["psql", "-c", "a, b"], repeatable=False, name="app-dump") == "psql -c 'a, b'"
 
 
@@ -156,7 +160,9 @@ def test_a_list_of_commands_makes_a_night_file(tmp_path, commands):
     path.write_text(json.dumps({**APP, "app": commands}))
 
     assert kind_of_file(path) == "night"
-    assert [each.value for each in read_night(path, below={}, seed=1).choices["app"]] == commands
+    assert [
+        each.written["app"] for each in read_night(path, below=RunSettings(), seed=1).choices["app"]
+    ] == commands
 
 
 @pytest.mark.parametrize("command", ["plan", "validate"])

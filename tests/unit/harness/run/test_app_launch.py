@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cli.settings import scenario_of
 from harness.core.fault import describe
 from harness.processes.launchers import launcher_in
 from harness.run.app import connections
 from harness.run.app.connections import ConnectionWatch
+from tests.scenarios import scenario_of
 
 TOPICS = ("--app-input", "orders", "--app-output", "invoices")
 

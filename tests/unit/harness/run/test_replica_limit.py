@@ -4,11 +4,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cli.settings import scenario_of
 from harness.core.errors import ClusterBroken
 from harness.core.support.progress import Progress
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import scenario_of
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.measurements import FaultCounts, Measured
 from harness.campaigns.shared.repetitions import RETRY
 from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
-from harness.cli.settings import scenario_of
 from harness.cluster.container_agent import ContainerAgent
+from harness.configuration.setting_text import read_flags
 from harness.core.errors import HealFailed, NotInjected
 from harness.core.fault import FaultTraits, describe
 from harness.core.schedule import scheduled_faults
@@ -27,6 +27,7 @@ from harness.journals.run_dir import RunDir, read_lines
 from harness.run.injector import Header, Injector
 from harness.run.preparation import prepare_faults
 from kafka_chaos import Chaos
+from tests.scenarios import scenario_of
 from tests.stored_runs import unpack
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.fake_engine import FakeObject
@@ -154,7 +155,7 @@ def skipping(*names, proven=0):
 
 def chosen_after(result, runs, **flags):
     flags = {"scenario": "search", **flags}
-    search = Search(make=scenario_of, flags=flags, kafka="4.4.0", seed=7, results=[result])
+    search = Search(settings=read_flags(flags), kafka="4.4.0", seed=7, results=[result])
     # The UNKNOWN result gets a second attempt with its own faults.
     new = (cell for cell in search.cells() if RETRY not in cell.settings)
     return {

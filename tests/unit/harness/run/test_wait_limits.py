@@ -6,7 +6,6 @@ import pytest
 
 from faults.broker_kill import BrokerKill
 from faults.operations.rolling_restart import RollingRestart
-from harness.cli.settings import scenario_of
 from harness.core.changes import Change
 from harness.core.cluster import Lease
 from harness.core.errors import ClusterBroken, WaitTimeout
@@ -16,6 +15,7 @@ from harness.operations.change_checks import HEALTHY_BOUND_S
 from harness.operations.operation import OperationRun
 from harness.run.injector import Header, Injector
 from harness.run.operation_hosting import OperationHosting
+from tests.scenarios import scenario_of
 from tests.unit.fake_operations import operated
 from tests.unit.faults.test_faults import Unstartable
 

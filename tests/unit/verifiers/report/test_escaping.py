@@ -12,16 +12,16 @@ from rich.console import Console
 
 from harness import markdown
 from harness.campaigns.matrix.claims import ClaimMatrix
-from harness.campaigns.matrix.contracts import ContractMatrix, settings_of
+from harness.campaigns.matrix.contracts import ContractMatrix, cell_settings
 from harness.campaigns.narrowing.trials import write_summary
 from harness.campaigns.nightly.campaign import NightSummary
 from harness.campaigns.search.campaign import SearchSummary
 from harness.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
 from harness.cli import console
-from harness.cli.settings import scenario_of
 from harness.core.support.text import visible
 from harness.core.verdict import Verdict
 from harness.journals.claim import ClaimResult, Outcome
+from tests.scenarios import scenario_of
 from tests.unit import report_fixture
 from verifiers.report import write_report
 from verifiers.report.templates import page_template
@@ -95,7 +95,7 @@ def search(text, folder):
 
 
 def contracts(text, folder):
-    run = result(text, **settings_of(scenario_of({"scenario": "mixed"})))
+    run = result(text, **cell_settings(scenario_of({"scenario": "mixed"})))
     plan = {"scenario": text, "seed": 1, "duration_s": 1, "steps": []}
     ContractMatrix(results=[run], wanted=1, plan=plan, left_out={text: text}, runs="../").write(
         folder

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from harness.configuration.overrides import Overrides, configure
 from harness.core.errors import UsageError
 from harness.run.scenario_run import ScenarioRun
+from tests.scenarios import configured
 from tests.unit import report_fixture as fixture
 from verifiers.report import recovery_times, write_report
 from verifiers.report.record_reading import read_record
@@ -35,15 +35,15 @@ def test_unrequested_or_unverifiable_liveness_is_unknown() -> None:
 
 
 def test_a_bound_is_written_into_the_run() -> None:
-    scenario = configure("mixed", Overrides(available_within_s=12.5))
+    scenario = configured("mixed", available_within_s=12.5)
 
     assert ScenarioRun(scenario).described()["available_within_s"] == 12.5
-    assert ScenarioRun(configure("mixed", Overrides())).described()["available_within_s"] is None
+    assert ScenarioRun(configured("mixed")).described()["available_within_s"] is None
 
 
 def test_a_bound_of_no_time_is_refused() -> None:
     with pytest.raises(UsageError, match="must be above 0"):
-        configure("mixed", Overrides(available_within_s=-1))
+        configured("mixed", available_within_s=-1)
 
 
 def run_of(tmp_path: Path, **told: Any) -> Path:

@@ -3,12 +3,12 @@
 import pytest
 import yaml
 
-from harness.cli.settings import scenario_of
 from harness.cluster.kubernetes.discovery import claim_of, jars_of_kafka, properties_of
 from harness.cluster.kubernetes.rights import manifest
 from harness.core.errors import UsageError
 from harness.core.fault import describe
 from harness.core.schedule import scheduled_faults
+from tests.scenarios import scenario_of
 from tests.unit.fake_pods import FLAGS, discovered
 
 
@@ -23,7 +23,7 @@ def faults_of(flags):
         ({**FLAGS, "kubernetes": "main"}, "is not NAMESPACE/NAME"),
         ({**FLAGS, "kubernetes": "kafka/../secrets"}, "is not NAMESPACE/NAME"),
         ({**FLAGS, "bootstrap": "localhost:9092"}, "--bootstrap"),
-        ({"kube_context": "staging"}, "need --kubernetes"),
+        ({"context": "staging"}, "need --kubernetes"),
         ({"faults": "pod_delete"}, "pod_delete needs --kubernetes"),
         ({**FLAGS, "faults": "partition"}, "give --agent-image"),
         ({**FLAGS, "faults": "strimzi_roll"}, "a Kafka that Strimzi manages"),
