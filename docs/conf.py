@@ -5,8 +5,11 @@ import re
 import shutil
 from importlib.metadata import version as installed_version
 from pathlib import Path
+from typing import Any
 
 from sphinx.application import Sphinx
+
+from harness.core.settings.declaration import settings_in
 
 project = "kafka-chaos"
 release = installed_version(project)
@@ -79,6 +82,14 @@ def _mark_line_breaks(
         context["body"] = re.sub(r"(?s)<table.*?</table>", wrappable, body)
 
 
+def _add_settings(_app: Sphinx, _what: str, _name: str, kind: object, *rest: Any) -> None:  # noqa: ANN401 (Sphinx's own)
+    """List the fields of a class that are settings, which their declarations describe."""
+    own = settings_in(kind).values() if isinstance(kind, type) else ()
+    lines: list[str] = rest[-1]
+    lines += ["", *(["These fields are also settings:", ""] if own else [])]
+    lines += [f"- `{each.field}` (`{each.flag}`): {each.help}" for each in own]
+
+
 def _write_other_pages(app: Sphinx, _: object) -> None:
     page = f'<!doctype html><meta http-equiv="refresh" content="0; url={root_doc}.html">\n'
     Path(app.outdir, "index.html").write_text(page, encoding="utf-8")
@@ -89,4 +100,5 @@ def _write_other_pages(app: Sphinx, _: object) -> None:
 def setup(app: Sphinx) -> None:
     app.connect("source-read", _adapt)
     app.connect("html-page-context", _mark_line_breaks)
+    app.connect("autodoc-process-docstring", _add_settings, priority=600)
     app.connect("build-finished", _write_other_pages)
