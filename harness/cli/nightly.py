@@ -10,23 +10,16 @@ import typer
 from harness.cli import console
 from harness.cli.options import (
     DEFAULT_STORE,
-    Client,
-    Duration,
     JobCount,
     Json,
-    Kafka,
-    KafkaDist,
-    KafkaPatch,
     KnownFile,
     Master,
     Resume,
-    Seed,
     ShardName,
-    Skip,
     Store,
-    WorkloadName,
     new_seed,
 )
+from harness.cli.run_flags import experiments
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
 from harness.configuration.setting_text import (
@@ -37,14 +30,17 @@ from harness.core.settings.record import RunSettings
 from harness.journals.run_dir import SCHEMA
 
 if TYPE_CHECKING:
-    from harness.campaigns.nightly.campaign import NightlySettings
+    from harness.campaigns.nightly.campaign import Night
     from harness.campaigns.nightly.user_matrix import NightMatrix
 
-_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration", "skip")
+NIGHT_SETTINGS = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "duration", "skip")
 
 
+@experiments(*NIGHT_SETTINGS)
 def nightly(
-    context: typer.Context,
+    given: RunSettings,
+    seed: int | None,
+    context: typer.Context = None,  # type: ignore[assignment]  # typer always passes it
     file: Annotated[
         Path | None,
         typer.Argument(
@@ -53,14 +49,6 @@ def nightly(
         ),
     ] = None,
     budget: Annotated[str, option("--budget", help="Time limit, such as 20m or 8h.")] = "20m",
-    kafka: Kafka = None,
-    kafka_dist: KafkaDist = None,
-    kafka_patch: KafkaPatch = None,
-    workload: WorkloadName = None,
-    client: Client = None,
-    duration: Duration = None,
-    skip: Skip = None,
-    seed: Seed = None,
     resume: Resume = False,
     store: Store = DEFAULT_STORE,
     master: Master = None,
@@ -85,12 +73,7 @@ def nightly(
     shard: ShardName = None,
 ) -> None:
     """Run a control, then a matrix of experiments until the time budget is spent."""
-    from harness.campaigns.nightly.campaign import (
-        Night,
-        NightlySettings,
-        last_nightly_settings,
-        run_nightly,
-    )
+    from harness.campaigns.nightly.campaign import Night, last_nightly_settings, run_nightly
     from harness.campaigns.shared.campaign import with_own_default_kafka
     from harness.cli.known_file import known_findings
     from harness.cli.on_finish import parse_command, run_hook
@@ -104,10 +87,8 @@ def nightly(
         )
     # Without a seed, --resume accepts a campaign with any seed.
     seed = new_seed() if seed is None and not resume else seed
-    night: NightlySettings
-    # The flags above, which typer has also put into the context.
-    del kafka, kafka_dist, kafka_patch, workload, client, duration, skip
-    given, explicit = night_settings(context), explicit_flags(context, _SETTINGS)
+    night: Night | NightMatrix
+    explicit = explicit_flags(context, NIGHT_SETTINGS)
     if file is not None:
         night = _campaign_from_file(file, explicit, given, seed)
     elif resume and not explicit and (asked := last_nightly_settings(store)):
@@ -133,11 +114,6 @@ def nightly(
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def night_settings(context: typer.Context) -> RunSettings:
-    """Return those of a command's settings that a nightly campaign takes."""
-    return read_flags({name: context.params[name] for name in _SETTINGS})
-
-
 def explicit_flags(context: typer.Context, names: Iterable[str]) -> list[str]:
     """Return the flags set on the command line or in the environment."""
     sources = {name: context.get_parameter_source(name) for name in names}
@@ -148,7 +124,7 @@ def explicit_flags(context: typer.Context, names: Iterable[str]) -> list[str]:
     ]
 
 
-def _resumed_campaign(asked: Mapping[str, Any], seed: int | None) -> "NightlySettings":
+def _resumed_campaign(asked: Mapping[str, Any], seed: int | None) -> "Night | NightMatrix":
     from harness.campaigns.nightly.campaign import Night
     from harness.campaigns.nightly.user_matrix import NightMatrix
 

@@ -10,10 +10,9 @@ from harness.cli.settings import option, parameter
 
 DEFAULT_STORE = Path("runs")
 
-Kafka, KafkaDist, KafkaPatch = map(parameter, ("kafka", "kafka_dist", "kafka_patch"))
+KafkaPatch, Skip = map(parameter, ("kafka_patch", "skip"))
 Kubernetes, KubeContext, ClientConfig = map(parameter, ("kubernetes", "context", "client_config"))
 AgentImage, AgentNamespace = map(parameter, ("agent_image", "agent_namespace"))
-WorkloadName, Client, Duration, Skip = map(parameter, ("workload", "client", "duration", "skip"))
 KafkaList = Annotated[
     str | None,
     option("--kafka", metavar="VERSION,…", help="Comma-separated Apache Kafka versions."),

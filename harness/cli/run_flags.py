@@ -180,11 +180,13 @@ def _stored_experiment(path: Path, values: _Values, *, subject: str) -> tuple[Sc
     return scenario, seed
 
 
-def experiments(**own_flags: Any) -> Callable[[_Command], _Command]:  # noqa: ANN401 (annotations)
+def experiments(*names: str, **own_flags: Any) -> Callable[[_Command], _Command]:  # noqa: ANN401 (annotations)
     """Add the settings that a campaign's runs share. The command receives them and the seed.
 
-    `own_flags` replace some by another annotation. The command finds their values in its context.
+    With `names`, it gets only those. `own_flags` replace some by another annotation, and the
+    command finds their values in its context.
     """
+    flags = {name: _RUN_PARAMETERS[name] for name in (*(names or _RUN_PARAMETERS), "seed")}
 
     def decorate(command: _Command) -> _Command:
         def with_settings(values: _Values, **others: Any) -> None:  # noqa: ANN401
@@ -192,7 +194,7 @@ def experiments(**own_flags: Any) -> Callable[[_Command], _Command]:  # noqa: AN
             command(read_flags(shared), values["seed"], **others)
 
         _, _, *own_parameters = inspect.signature(command).parameters.values()
-        return _with_flags(command, with_settings, {**_RUN_PARAMETERS, **own_flags}, own_parameters)
+        return _with_flags(command, with_settings, flags | own_flags, own_parameters)
 
     return decorate
 

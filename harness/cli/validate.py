@@ -12,7 +12,7 @@ from harness.app_records.schema import load_schema
 from harness.app_records.templates import is_function
 from harness.cli import console
 from harness.cli.file_kinds import kind_of_file
-from harness.cli.nightly import explicit_flags, night_settings
+from harness.cli.nightly import NIGHT_SETTINGS, explicit_flags
 from harness.cli.options import Json
 from harness.cli.run_flags import experiment
 from harness.cli.scenario_file import is_scenario_file
@@ -20,6 +20,7 @@ from harness.cli.sources import ConfiguredCommand
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.configuration.gaps import gap_lines, known_gaps, untried_cases
+from harness.configuration.setting_text import read_flags
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.formats import AppFormats
@@ -67,7 +68,8 @@ def _validate_night(path: Path, context: typer.Context) -> None:
     settings = [name for name in context.params if name not in ("as_json", "seed")]
     if explicit := explicit_flags(context, settings):
         raise UsageError(f"{path} defines the runs: leave out {', '.join(explicit)}.")
-    night = read_night(path, below=night_settings(context), seed=0)
+    below = read_flags({name: context.params[name] for name in NIGHT_SETTINGS})
+    night = read_night(path, below=below, seed=0)
     count, lines, has_gaps = describe_night(night)
     if not count:
         night.reject()

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import count, cycle
 from pathlib import Path
 from random import Random
-from typing import Any, Protocol
+from typing import Any
 
 from harness.campaigns.matrix.contracts import combine
 from harness.campaigns.nightly.finding_history import NightFinding, findings_of
@@ -19,6 +19,7 @@ from harness.campaigns.nightly.prune import is_passing, prune_run
 from harness.campaigns.nightly.run_log import CONTROL, NightLog, NightRun, read_nights
 from harness.campaigns.nightly.run_titles import title
 from harness.campaigns.nightly.shard_groups import join_shards
+from harness.campaigns.nightly.user_matrix import NightMatrix
 from harness.campaigns.shared.campaign import (
     Campaign,
     Cell,
@@ -38,11 +39,12 @@ from harness.campaigns.shared.repetitions import (
     topic_of,
     with_repetitions,
 )
+from harness.campaigns.shared.resume import on_default_kafka
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell, tally_of
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.cluster_choice import choose_cluster
-from harness.configuration.configure import DEFAULT_SCENARIO, configure
+from harness.configuration.configure import DEFAULT_SCENARIO, MakeScenario, configure
 from harness.configuration.setting_text import (
     write_flags,
 )
@@ -57,40 +59,17 @@ from verifiers.verdict.fingerprint import Fingerprint
 _FOLDER = "*-nightly-{seed}"
 
 
-class NightlySettings(Protocol):
-    """What a nightly campaign runs: the built-in contracts (`Night`) or a file (`NightMatrix`)."""
-
-    @property
-    def seed(self) -> int | None:
-        """Generates the runs' seeds. None resumes a campaign with any seed."""
-
-    def asked(self) -> dict[str, Any]:
-        """Return the settings as JSON, for matching on --resume."""
-
-    def reject(self) -> None:
-        """Raise UsageError if nothing can be run."""
-
-    def with_seed(self, seed: int) -> "NightlySettings":
-        """Return a copy with another seed."""
-
-    def with_default_kafka(self, version: str) -> "NightlySettings":
-        """Return a copy whose runs use `version` unless they name one."""
-
-    def cells(
-        self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
-    ) -> Iterator[Cell[ScenarioResult]]:
-        """Yield runs endlessly, the control first. `before` are the runs of earlier campaigns."""
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Night:
     """A nightly campaign of one Kafka version and workload under every contract.
 
-    The workload and duration of `settings` do not apply to the control.
+    The workload and duration of `settings` do not apply to the control. The other fields and the
+    methods are as in `NightMatrix`.
     """
 
     settings: RunSettings = field(default_factory=RunSettings)
     seed: int | None = None
+    make: MakeScenario = configure
 
     def __post_init__(self) -> None:
         if self.settings.has("kafka_dist", "kafka_patch"):
@@ -106,12 +85,6 @@ class Night:
 
     def reject(self) -> None:
         self.contracts()
-
-    def with_seed(self, seed: int) -> "Night":
-        return replace(self, seed=seed)
-
-    def with_default_kafka(self, version: str) -> "Night":
-        return replace(self, settings=RunSettings().replace(kafka=version) | self.settings)
 
     def cells(
         self, before: Sequence[NightRun] = (), shard: Shard = WHOLE
@@ -136,7 +109,7 @@ class Night:
         )
         own = self.settings.without("workload_name", "duration_s") if is_control else self.settings
         return scenario_cell(
-            configure(own.replace(scenario=name, topic=topic_of(number, again), **contract)),
+            self.make(own.replace(scenario=name, topic=topic_of(number, again), **contract)),
             settings=settings,
             title=title(settings),
             seed=seed,
@@ -148,7 +121,7 @@ class Night:
     def contracts(self) -> list[dict[str, Any]]:
         """Return the contracts that the workload supports; raise UsageError if there are none."""
         dimensions: dict[str, Sequence[Any]] = {"acks": ("all", "1", "0"), "min_isr": (2, 1)}
-        scenarios, _ = combine(self.settings, dimensions, configure, seed=0)
+        scenarios, _ = combine(self.settings, dimensions, self.make, seed=0)
         contracts = (scenario.contract for scenario in scenarios)
         return [{"acks": each.acks, "min_isr": each.min_isr} for each in contracts]
 
@@ -303,7 +276,7 @@ def last_nightly_settings(store: Path) -> dict[str, Any] | None:
 
 
 def run_nightly(
-    night: NightlySettings,
+    night: Night | NightMatrix,
     session: Session,
     *,
     known: KnownFindings | None = None,
@@ -353,7 +326,7 @@ def run_nightly(
             before=before, known=known, state=state,
         )  # fmt: skip
 
-    seeded = night.with_seed(seed).with_default_kafka(session.default_kafka)
+    seeded = replace(night, seed=seed, make=on_default_kafka(session.default_kafka))
     campaign = Campaign(
         cells=with_repetitions(
             seeded.cells(before, session.shard),

@@ -16,7 +16,7 @@ from harness.campaigns.nightly.weighted_rotation import WeightedRotation
 from harness.campaigns.shared.campaign import RUNS_PER_CLUSTER, Cell, key_of
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.campaigns.shared.repetitions import numbered, topic_of
-from harness.campaigns.shared.resume import on_default_kafka, plain
+from harness.campaigns.shared.resume import plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.configure import MakeScenario, configure
@@ -114,12 +114,6 @@ class NightMatrix:
             files={name: read_flags(each) for name, each in matrix["files"].items()},
             choices=choices, exclude=tuple(matrix["exclude"]), seed=seed,
         )  # fmt: skip
-
-    def with_seed(self, seed: int) -> "NightMatrix":
-        return replace(self, seed=seed)
-
-    def with_default_kafka(self, version: str) -> "NightMatrix":
-        return replace(self, make=on_default_kafka(version))
 
     def reject(self) -> None:
         """Raise UsageError with the reasons if no combination can be run."""
