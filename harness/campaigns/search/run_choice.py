@@ -12,6 +12,7 @@ from harness.campaigns.search.due_recipes import due_recipes
 from harness.campaigns.search.history import Choice, History
 from harness.campaigns.search.sampled_settings import pair_probabilities
 from harness.campaigns.search.steering import APP, RECIPES, Recipe
+from harness.campaigns.search.swarm import CHOSEN
 from harness.campaigns.search.turns import SearchSpace, Turn, turn_of
 from harness.campaigns.shared.rarity import rarity_weights
 from harness.core.errors import UsageError
@@ -132,5 +133,6 @@ def _kinds(space: SearchSpace, settings: RunSettings, seed: int, *, fixed: RunSe
             previous = hit
     if space.swarms:
         keys += settings.get("dense_faults") or ()
+        keys += [(CHOSEN, fault) for fault in settings.get("faults") or ()]
     pairs = pair_probabilities(settings, fixed, kafka=space.kafka) if space.draws else {}
     return pairs | dict.fromkeys(keys, 1.0)

@@ -120,6 +120,9 @@ _DELAYED_BY_DEFAULT: tuple[Area, ...] = ("storage", "replication", "quorum", "al
 _EFFECTS = (RequestHold, ResponseDrop, ResponseDelay)
 _PATTERNS_OF_OPENINGS = (EachRole(), BriefLeader())
 """Those that the scenario `search` lacks."""
+CHOSEN = "chosen"
+_UNUSED_WEIGHT = 20
+"""By chance alone, even a long search would miss some members of the large families."""
 _MAX_FAULTS = 4
 _MIN_DENSE_PER_RUN = 3
 _RUNS_TO_COVER = 4
@@ -138,7 +141,7 @@ class Swarm:
         random: differs between the candidates for a run.
         stream, index: the search's seed and the run's position from 0. They rotate the families,
             which a comparison of candidates would rank by the number of their steps.
-        uses: by dense fault, the number of earlier runs that had it.
+        uses: the number of earlier runs that had a dense fault, or another as `(CHOSEN, fault)`.
         failed_checks: the `doctor` checks that this machine does not pass.
         impossible: the names of the faults that earlier runs could not inject.
         avoided: the dense faults that would only reproduce a known defect of transactions.
@@ -196,12 +199,14 @@ class Swarm:
         apis = [api for api in busy if api in own] or busy
         faults = [effect(api=api) for effect in _EFFECTS for api in apis]
         possible = self.possible(faults)
-        return self.random.sample(possible, min(count, len(possible)))
+        self.random.shuffle(possible)
+        return sorted(possible, key=lambda each: bool(self.uses.get((CHOSEN, each))))[:count]
 
     def _one_of(self, faults: Sequence[Fault]) -> list[Fault]:
         """Return one of the faults, or none if none can be injected."""
         possible = self.possible(faults)
-        return [self.random.choice(possible)] if possible else []
+        weights = [1 if self.uses.get((CHOSEN, each)) else _UNUSED_WEIGHT for each in possible]
+        return self.random.choices(possible, weights) if possible else []
 
     def _outage(self) -> list[Fault]:
         # A crash is the only outage that is followed by log recovery.

@@ -104,7 +104,7 @@ class RunSettings:
 
     def given(self) -> dict[str, Any]:
         """Return the values of all settings that have been chosen."""
-        return {name: self.get(name) for name in _sections() if self.has(name)}
+        return {name: value for name in _sections() if (value := self.get(name)) is not None}
 
     def replace(self, **values: Any) -> "RunSettings":  # noqa: ANN401 (any field's value)
         """Return the record with other values, whatever their sections. None takes one away."""

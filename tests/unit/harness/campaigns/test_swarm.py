@@ -16,11 +16,12 @@ from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.client_runs import CLIENT_FAMILIES
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
-from harness.campaigns.search.swarm import DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
+from harness.campaigns.search.swarm import CHOSEN, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
 from harness.campaigns.search.turns import SearchSpace, turn_of
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.configuration.configure import configure
+from harness.configuration.descriptions import parse_fault
 from harness.configuration.setting_text import read_flags
 from harness.core.builds.upgrade_paths import protocol_of
 from harness.core.deployment.needs import cluster_to_start
@@ -157,6 +158,20 @@ def test_a_fault_that_the_workloads_cluster_lacks_is_left_out(tiered, is_possibl
     swarm = Swarm(scenario=scenario, random=Random(1), stream="1", index=0, uses={})
 
     assert swarm.can_inject(LogDirMove()) == is_possible
+
+
+def test_a_fault_that_no_run_has_had_comes_first_in_its_family():
+    scenario, unused = scenario_of({"scenario": "search"}), parse_fault("add_partitions")
+    uses = {(CHOSEN, fault): 1 for fault in chain(*FAMILIES) if fault != unused}
+
+    def count(uses):
+        swarms = (
+            Swarm(scenario=scenario, random=Random(n), stream="1", index=n, uses=uses)
+            for n in range(70)
+        )
+        return sum(unused in swarm.faults(is_destructive=False) for swarm in swarms)
+
+    assert count(uses) >= 7 > count({})
 
 
 def test_all_brokers_are_never_shut_down_at_once():
