@@ -9,7 +9,7 @@ from harness.core.cluster import Answer, Broker, Nodes, Processes
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 
 _EXIT_TIMEOUT_S = 60.0
 """How long healing waits for a JVM that is still shutting down."""
@@ -114,14 +114,11 @@ def has_shutdown_marker(cluster: Nodes, broker: Broker) -> bool:
 
 
 def _start_after_exit(cluster: Processes, broker: Broker) -> bool:
-    try:
-        return wait_until(
-            lambda: _try_start(cluster, broker),
-            timeout_s=_EXIT_TIMEOUT_S,
-            what=f"broker {broker.node_id} to exit before its restart",
-        )
-    except WaitTimeout:
-        return False
+    return occurs(
+        lambda: _try_start(cluster, broker),
+        timeout_s=_EXIT_TIMEOUT_S,
+        what=f"broker {broker.node_id} to exit before its restart",
+    )
 
 
 def _try_start(cluster: Processes, broker: Broker) -> bool:

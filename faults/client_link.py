@@ -6,9 +6,8 @@ from typing import ClassVar
 
 from faults.support.checks import answers, swallowed, why_unseen
 from harness.core.cluster import Answer, Broker, ClientDirection, Links
-from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 _PROBE_S = 1.0
 _RESPONSE_TIMEOUT_S = 10.0
@@ -71,12 +70,7 @@ class ClientLink:
                 for node, answer in outside.items()
             )
 
-        try:
-            responding = wait_until(
-                all_respond, timeout_s=_HEAL_TIMEOUT_S, what="a client response"
-            )
-        except WaitTimeout:
-            responding = False
+        responding = occurs(all_respond, timeout_s=_HEAL_TIMEOUT_S, what="a client response")
         return Evidence(
             "heal",
             observed=responding,

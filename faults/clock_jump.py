@@ -7,10 +7,10 @@ from typing import ClassVar, Literal
 
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 _MIN_S, _MAX_S = 2, 12 * 3600
 """Producer ids expire after a day, and duplicates would then be correct behaviour."""
@@ -103,13 +103,11 @@ def _await_offset(
             return all(abs(bounds[end] - expected_s) <= _TOLERANCE_S for end in ("min_s", "max_s"))
         return False
 
-    observed = False
-    with suppress(WaitTimeout):
-        observed = wait_until(
-            lambda: all(map(shows_offset, victims)),
-            timeout_s=_TIMEOUT_S,
-            interval_s=0.25,
-            what="the JVM's clock to move",
-        )
+    observed = occurs(
+        lambda: all(map(shows_offset, victims)),
+        timeout_s=_TIMEOUT_S,
+        interval_s=0.25,
+        what="the JVM's clock to move",
+    )
     question = "was the JVM frozen or down?" if None in offsets_s.values() else ""
     return Evidence(phase, observed, {"clock_offset_s": offsets_s}, question)

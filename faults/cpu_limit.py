@@ -1,16 +1,15 @@
 """Limit a broker's CPU time."""
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import UsageError, WaitTimeout
+from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause
 
 _MAX_PERCENT = 1600
 _WINDOW_S = 1.0
@@ -98,10 +97,7 @@ def _await_usage(
         pending[:] = [victim for victim in pending if not holds(usages[victim])]
         return not pending
 
-    with suppress(WaitTimeout):
-        wait_until(
-            has_held, timeout_s=_TIMEOUT_S, what="the CPU limit to change the broker's usage"
-        )
+    occurs(has_held, timeout_s=_TIMEOUT_S, what="the CPU limit to change the broker's usage")
     return not pending, {
         "cpu_percent": {v.node_id: usage.percent for v, usage in usages.items()},
         "throttled_periods": {v.node_id: usage.throttled_periods for v, usage in usages.items()},

@@ -1,17 +1,16 @@
 """Force back-to-back garbage collections in a broker."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, format_value
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 
 _DEFAULT_NODES = 2_000_000
 _FIRST_PAUSE_S = 10.0
@@ -90,16 +89,11 @@ class GcPause:
                 pauses_s=_COLLECTION_TIME_FACTOR * self.share * hold_s,
                 long_s=0 if self.nodes else hold_s,
             )
-        try:
-            wait_until(
-                lambda: all(logged_pauses_s(cluster, broker) for broker in victims),
-                timeout_s=_FIRST_PAUSE_S,
-                what="a first pause in the GC logs",
-            )
-        except WaitTimeout:
-            begun = False
-        else:
-            begun = True
+        begun = occurs(
+            lambda: all(logged_pauses_s(cluster, broker) for broker in victims),
+            timeout_s=_FIRST_PAUSE_S,
+            what="a first pause in the GC logs",
+        )
         return Evidence(
             "inject", observed=begun, details=_pauses(cluster, victims), question=_QUESTION
         )
@@ -109,15 +103,14 @@ class GcPause:
         wanted_s = self.share * hold_s
         # On a busy machine the gaps between pauses grow, so wait for the missing pause time while
         # the collections continue. A broker without any pause never started collecting.
-        with suppress(WaitTimeout):
-            wait_until(
-                lambda: all(
-                    not pauses or sum(pauses) >= wanted_s
-                    for pauses in (logged_pauses_s(cluster, broker) for broker in victims)
-                ),
-                timeout_s=_max_duration_s(hold_s) - hold_s,
-                what="the pauses to add up",
-            )
+        occurs(
+            lambda: all(
+                not pauses or sum(pauses) >= wanted_s
+                for pauses in (logged_pauses_s(cluster, broker) for broker in victims)
+            ),
+            timeout_s=_max_duration_s(hold_s) - hold_s,
+            what="the pauses to add up",
+        )
         for broker in victims:
             wait_until(
                 partial(_try_stop, cluster, broker),

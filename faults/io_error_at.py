@@ -1,7 +1,6 @@
 """Fail one disk operation of a broker."""
 
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, ClassVar
 
@@ -12,11 +11,11 @@ from faults.failpoints.definition import Failpoint
 from faults.support.checks import killed
 from harness.core.cluster import Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, WaitTimeout
+from harness.core.errors import ClusterBroken
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.version import FIRST_OFFLINE_LOG_DIRS, numbers
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 _OFFLINE_DIRS = "kafka.log:type=LogManager,name=OfflineLogDirectoryCount"
 
@@ -102,10 +101,7 @@ def _confirm(
                 offline[victim.node_id] = count
         return len(statuses | offline) == len(failed)
 
-    with suppress(WaitTimeout):
-        wait_until(
-            have_reacted, timeout_s=EXIT_S, what="a reaction to the I/O error", interval_s=0.3
-        )
+    occurs(have_reacted, timeout_s=EXIT_S, what="a reaction to the I/O error", interval_s=0.3)
     is_confirmed = all(v.node_id in offline or statuses.get(v.node_id) == 1 for v in failed)
     return is_confirmed, {"exit_status": statuses, "offline_dirs": offline}
 

@@ -10,12 +10,12 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
 from harness.core.cluster import Broker, Nodes
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import FAULTS, Evidence, FaultTraits, fault, fault_traits
 from harness.core.secrets.commands import hide_passwords, with_passwords
 from harness.core.secrets.masking import MASKS
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.operations.heal_guard import HealGuard
 
 _COMMAND_S = 120.0
@@ -108,16 +108,12 @@ class OwnCommand:
             results.append(call.check(self.sees))
             return results[-1][0] is is_active
 
-        observed = True
-        try:
-            wait_until(
-                is_seen,
-                timeout_s=_CHECK_TIMEOUT_S,
-                what="the check command",
-                interval_s=_CHECK_INTERVAL_S,
-            )
-        except WaitTimeout:
-            observed = False
+        observed = occurs(
+            is_seen,
+            timeout_s=_CHECK_TIMEOUT_S,
+            what="the check command",
+            interval_s=_CHECK_INTERVAL_S,
+        )
         return Evidence(
             phase,
             observed=observed,

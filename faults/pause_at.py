@@ -11,7 +11,7 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, fault
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 
 _STALL_S = 10.0
 """The rule records a hit just before the thread stalls."""
@@ -103,7 +103,4 @@ def _is_released(cluster: Cluster, victim: Broker, armed: Armed) -> bool:
             )
         return False
 
-    try:
-        return wait_until(is_released, timeout_s=_RELEASE_S, what="a stalled thread to continue")
-    except WaitTimeout:
-        return False
+    return occurs(is_released, timeout_s=_RELEASE_S, what="a stalled thread to continue")

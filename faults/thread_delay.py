@@ -3,7 +3,6 @@
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, ClassVar, Literal, get_args
@@ -12,13 +11,13 @@ from faults.failpoints.armed import armed_in, forget
 from faults.scheduling.targets import Receivers
 from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import UsageError, WaitTimeout
+from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import DELAYED_S, HIT_COUNT, POINT_HITS
 from harness.core.kafka.areas import AREA_PATTERNS
 from harness.core.scenario import Scenario
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 Area = Literal[
     "all", "replication", "storage", "quorum", "controller", "group_coordinator",
@@ -173,6 +172,5 @@ def _await_reports(
             reports[victim.node_id] = cluster.ask_agent(victim, "thread_delays", name=name)
         return all(r["state"] not in leaving or r["rule_error"] for r in reports.values())
 
-    with suppress(WaitTimeout):
-        wait_until(have_left, timeout_s=_WAIT_S, interval_s=0.5, what="the JVMs' delay points")
+    occurs(have_left, timeout_s=_WAIT_S, interval_s=0.5, what="the JVMs' delay points")
     return reports

@@ -3,7 +3,6 @@
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -11,9 +10,9 @@ from faults.failpoints.definition import Failpoint
 from faults.support.checks import killed
 from faults.support.node_version import version_of
 from harness.core.cluster import Broker, Cluster, Nodes, ProcessState
-from harness.core.errors import ClusterBroken, WaitTimeout
+from harness.core.errors import ClusterBroken
 from harness.core.hit import ERROR_NS, Hit
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 EXIT_S = 15.0
 """After an I/O error, another thread takes the log directory offline and then ends the JVM."""
@@ -93,12 +92,11 @@ class Armed:
 
     def await_exit(self, cluster: Cluster, victim: Broker) -> int | None:
         """Wait for that JVM to exit, and return its status; None on timeout."""
-        with suppress(WaitTimeout):
-            wait_until(
-                lambda: self.exit_status(cluster, victim) is not None,
-                timeout_s=EXIT_S,
-                what=f"node {victim.node_id} to exit at its failpoint",
-            )
+        occurs(
+            lambda: self.exit_status(cluster, victim) is not None,
+            timeout_s=EXIT_S,
+            what=f"node {victim.node_id} to exit at its failpoint",
+        )
         return self.exit_status(cluster, victim)
 
     def among(self, victims: Sequence[Broker]) -> list[Broker]:

@@ -3,7 +3,6 @@
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, ClassVar
@@ -16,13 +15,13 @@ from faults.scheduling.targets import CoordinatorOf, TransactionCoordinatorOf
 from faults.support.checks import answers, restarted
 from harness.core.cluster import Answer, Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import UsageError, WaitTimeout
+from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, Target
 from harness.core.hit import Hit, hit_details
 from harness.core.scenario import Scenario, Step
 from harness.core.version import numbers
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 
 _DEFAULT_POINT = "high_watermark_checkpoint"
 """For a fault that is injected without a plan: it needs neither load nor a role."""
@@ -160,13 +159,12 @@ class FailpointFault(ABC):
             cluster, victims, point, action=self.action, partitions=partitions, skip=self.skip
         )
         if point.reached_by != "event":
-            with suppress(WaitTimeout):
-                wait_until(
-                    lambda: self._is_hit_or_missed(cluster, victims),
-                    timeout_s=_START_S if self.restarts_first else _HIT_S,
-                    what=f"a hit of the failpoint {point.name}",
-                    interval_s=0.05,
-                )
+            occurs(
+                lambda: self._is_hit_or_missed(cluster, victims),
+                timeout_s=_START_S if self.restarts_first else _HIT_S,
+                what=f"a hit of the failpoint {point.name}",
+                interval_s=0.05,
+            )
         hits = list(armed.hits.values())
         details = {"point": point.name, "armed": [victim.node_id for victim in victims]}
         return Evidence(

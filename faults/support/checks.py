@@ -9,7 +9,7 @@ from harness.core.cluster import Answer, Broker, Links, Nodes, Processes, Proces
 from harness.core.errors import WaitTimeout
 from harness.core.fault import Evidence
 from harness.core.support.patience import Patience
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 
 PROBE_S = 1.0
 """Longer than a JVM on a busy machine needs to respond."""
@@ -223,10 +223,7 @@ def mended(cluster: Links, pairs: Sequence[tuple[Broker, Broker]], *, probe_s: f
         probes.update(cluster.probe(_both_ways(pairs), timeout_s=probe_s))
         return Answer.UNREACHABLE not in probes.values()
 
-    try:
-        carry = wait_until(all_links_carry, timeout_s=_HEAL_TIMEOUT_S, what="the links to recover")
-    except WaitTimeout:
-        carry = False
+    carry = occurs(all_links_carry, timeout_s=_HEAL_TIMEOUT_S, what="the links to recover")
     return Evidence(
         "heal",
         observed=carry,

@@ -2,19 +2,18 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any, ClassVar, Literal, get_args
 from uuid import uuid4
 
 from harness.core.app.model import application_in
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details
 from harness.core.kafka.apis import api_name
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.security.access import has_client_tls
 
 ProxiedListener = Literal["client", "replication", "controller"]
@@ -122,12 +121,10 @@ class ProxyFault(ABC):
         settings = self.rule_settings()
         if settings["effect"] == "delay":
             # Disarming would cut the only delay short, before it can be observed.
-            with suppress(WaitTimeout):
-                limit_s = min(settings["ms"] / 1000, _FIRST_DELAY_S) + 0.2
-                wait_until(has_reaction, timeout_s=limit_s, what="the first delay to end")
+            limit_s = min(settings["ms"] / 1000, _FIRST_DELAY_S) + 0.2
+            occurs(has_reaction, timeout_s=limit_s, what="the first delay to end")
         cluster.ask_agent(victims[0], "proxy_disarm")
-        with suppress(WaitTimeout):
-            wait_until(is_settled, timeout_s=_REACTION_S, what="a reaction to a request fault")
+        occurs(is_settled, timeout_s=_REACTION_S, what="a reaction to a request fault")
         journal = journal_of(cluster, victims)
         cluster.ask_agent(victims[0], "proxy_unroute")
         if journal is None:

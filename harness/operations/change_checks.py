@@ -3,13 +3,11 @@
 import threading
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 
 from harness.core.changes import Reading
-from harness.core.errors import WaitTimeout
 from harness.core.support.patience import Patience
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.journals.operations import Check, RequestedChange
 from harness.operations.client import OperationsClient
 
@@ -46,8 +44,7 @@ def check_changes(
     more = f" and {len(changes) - 1} more" if len(changes) > 1 else ""
     what = f"the requested {changes[0].change.what}{more}"
     is_decided = patience.limited(polling.is_decided, what=what)
-    with suppress(WaitTimeout):
-        wait_until(is_decided, timeout_s=timeout_s, interval_s=_INTERVAL_S, stop=stop, what=what)
+    occurs(is_decided, timeout_s=timeout_s, interval_s=_INTERVAL_S, stop=stop, what=what)
     if stop is None or not stop.is_set():
         for requested in list(polling.pending):
             polling.record(requested)

@@ -15,7 +15,7 @@ from typing import Any
 
 from harness.core.errors import KafkaChaosError, WaitTimeout
 from harness.core.kafka.membership import SESSIONS, Membership
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause, wait_until
 from harness.core.workload import ClientSpec, Grouped, Move
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.members import (
@@ -175,10 +175,7 @@ class Churn:
             return stalled or all(p in ends and committed.get(p, 0) >= ends[p] for p in partitions)
 
         what = f"group {self._workload.group} to reach the end of {topic}"
-        with suppress(WaitTimeout):
-            wait_until(
-                is_over, timeout_s=limit_s, what=what, interval_s=0.3, stop=self._context.stop
-            )
+        occurs(is_over, timeout_s=limit_s, what=what, interval_s=0.3, stop=self._context.stop)
         over_ns = time.monotonic_ns()
         done = all(p in ends and committed.get(p, 0) >= ends[p] for p in partitions)
         alive = [client for client in self._members if client.is_running]
@@ -367,12 +364,8 @@ class Churn:
             self._observe()
             return condition()
 
-        with suppress(WaitTimeout):
-            what = "a change of the group"
-            return wait_until(
-                holds, timeout_s=limit_s, interval_s=_TICK_S / 2, stop=self._stop, what=what
-            )
-        return False
+        what = "a change of the group"
+        return occurs(holds, timeout_s=limit_s, interval_s=_TICK_S / 2, stop=self._stop, what=what)
 
     def _remove_member(self, number: str, move: Move, client: ClientProcess) -> None:
         if move.kind == "leave":

@@ -6,7 +6,7 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -464,11 +464,10 @@ def _await_read(context: RunContext) -> None:
         context.report_counts()
         return all(map(has_read, readers.values()))
 
-    with suppress(WaitTimeout):
-        wait_until(
-            is_read, timeout_s=_READ_S, stop=context.stop, interval_s=_POLL_S,
-            what="consumers to reach the end of the logs",
-        )  # fmt: skip
+    occurs(
+        is_read, timeout_s=_READ_S, stop=context.stop, interval_s=_POLL_S,
+        what="consumers to reach the end of the logs",
+    )  # fmt: skip
 
 
 def _await_steady(context: RunContext) -> None:

@@ -16,7 +16,7 @@ from harness.cluster.kubernetes.execution import Execution, PodContainer
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Ledger
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, WaitTimeout
-from harness.core.wait import pause, wait_until
+from harness.core.wait import occurs, pause, wait_until
 from harness.provision.programs import in_parallel
 
 _CONTAINER = "agent"
@@ -78,9 +78,7 @@ class PodAgent(Agent):
 
     def _is_refused(self) -> bool:
         """The warning may also come from a namespace that only warns."""
-        with suppress(WaitTimeout):
-            return not wait_until(partial(self._own, "pods"), timeout_s=10, what="the agent's pod")
-        return True
+        return not occurs(partial(self._own, "pods"), timeout_s=10, what="the agent's pod")
 
     def _own(self, kind: str) -> list[Object]:
         return [

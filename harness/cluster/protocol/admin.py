@@ -39,7 +39,7 @@ from harness.cluster.protocol.effective_config import reject_ignored_config, tak
 from harness.cluster.protocol.metadata import Watermark
 from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import TopicSpec
-from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.version import (
     FIRST_DELETIONS,
     FIRST_ELECTIONS,
@@ -48,7 +48,7 @@ from harness.core.version import (
     numbers,
 )
 from harness.core.view import PartitionState
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 from harness.security.access import OBSERVER_CIPHERS, Access
 
 log = logging.getLogger(__name__)
@@ -234,15 +234,11 @@ class Admin:
             reject_ignored_config(f"topic {topic.name!r}", requested, effective)
 
     def _has_brokers(self, count: int) -> bool:
-        try:
-            wait_until(
-                lambda: len(self.broker_ids()) >= count,
-                timeout_s=_REGISTRATION_S,
-                what=f"{count} brokers to be registered",
-            )
-        except WaitTimeout:
-            return False
-        return True
+        return occurs(
+            lambda: len(self.broker_ids()) >= count,
+            timeout_s=_REGISTRATION_S,
+            what=f"{count} brokers to be registered",
+        )
 
     @property
     def deletes_topics(self) -> bool:
