@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 import pyarrow as pa
 import pyarrow.compute as pc
 
-from harness.app_records.columns import nesting
 from harness.app_records.rows import Decoded
-from harness.core.support.input_limits import MAX_NESTING
+from harness.core.support.input_limits import MAX_NESTING, nesting
 
 _MAX_SHAPES = 32
 _MAX_PATTERN_CHARS = 20_000

@@ -89,15 +89,6 @@ def _has_layout(key: bytes, encoding: str, window: str) -> bool:
     return end >= 0 and has_times and bool(_ENCODINGS[encoding](key[:end]))
 
 
-def nesting(value: object) -> int:
-    """Return the levels of objects and arrays in a decoded value."""
-    levels, level = 0, [value]
-    while nested := [each for each in level if isinstance(each, dict | list)]:
-        levels += 1
-        level = [v for each in nested for v in (each.values() if isinstance(each, dict) else each)]
-    return levels
-
-
 def _merged(known: Any, value: object, levels: int = MAX_NESTING) -> Any:  # noqa: ANN401 (a type, as in `Columns`)
     """Return the type that fits a value too. Spark reads any JSON as a string."""
     if levels and isinstance(value, dict) and (known == "null" or isinstance(known, dict)):

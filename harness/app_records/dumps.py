@@ -8,7 +8,7 @@ from itertools import islice
 from typing import NoReturn
 
 from harness.app_records.bulk_dumps import Bulk
-from harness.app_records.columns import MAX_FIELDS, nesting
+from harness.app_records.columns import MAX_FIELDS
 from harness.app_records.json_dumps import JsonFormat, is_json, unique_names
 from harness.app_records.rows import Decoded
 from harness.app_records.text_dumps import FOOTER, TextFormat, is_number_text, rows_of
@@ -17,7 +17,7 @@ from harness.core.app.model import values_of_ids
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
-from harness.core.support.input_limits import MAX_NESTING
+from harness.core.support.input_limits import MAX_NESTING, nesting
 from harness.core.support.user_text import text_of
 
 _SAMPLE_ROWS = 10_000

@@ -30,6 +30,7 @@ from harness.core.support.input_limits import (
     MAX_PLAN_BYTES,
     MAX_STEPS,
     MAX_VALUE_CHARS,
+    nesting,
     read_limited,
 )
 from harness.core.support.registry import Registry
@@ -275,7 +276,7 @@ def read_plan(path: Path) -> Plan:
             f"{path} is not a readable plan ({error}): write one with `kafka-chaos plan "
             "--seed 7 --json`."
         ) from error
-    if _nesting_depth(document) > MAX_NESTING:
+    if nesting(document) > MAX_NESTING:
         raise UsageError(too_deep)
     schema = document.get("schema", 1) if isinstance(document, dict) else 1
     if schema not in range(1, SCHEMA + 1):
@@ -295,15 +296,3 @@ def read_plan(path: Path) -> Plan:
     if len(document["steps"]) > MAX_STEPS:
         raise UsageError(f"The plan {path} has more than the limit of {MAX_STEPS:,} steps.")
     return parse(Plan, {name: document[name] for name in required})
-
-
-def _nesting_depth(document: object) -> int:
-    levels, values = 0, [document]
-    while containers := [each for each in values if isinstance(each, (list, dict))]:
-        levels += 1
-        values = [
-            value
-            for each in containers
-            for value in (each.values() if isinstance(each, dict) else each)
-        ]
-    return levels

@@ -9,7 +9,7 @@ from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_
 
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.core.support.input_limits import MAX_BY_FIELD, MAX_DURATION_S, MAX_INTEGER
-from harness.journals.parsing import InvalidFieldsError, parse
+from harness.journals.parsing import InvalidFieldsError, parse, type_adapter
 from harness.parsers.spellings import matching_choice
 
 T = TypeVar("T")
@@ -38,7 +38,7 @@ def field_values(kind: type, values: Mapping[str, Any], *, owner: str) -> dict[s
     for name, value in given.items():
         spelt = matching_choice(value, choices_of(hints[name])) if isinstance(value, str) else value
         try:
-            typed[name] = _adapter(hints[name]).validate_python(spelt)
+            typed[name] = type_adapter(hints[name]).validate_python(spelt)
         except ValidationError as error:
             reasons = dict.fromkeys(
                 entry["msg"].replace("Input should", "it should") for entry in error.errors()
@@ -75,10 +75,3 @@ def read_dataclass(kind: type[T], document: Mapping[str, Any]) -> T:
 
 
 _hints = cache(get_type_hints)
-
-
-@cache
-def _adapter(kind: Any) -> Any:  # noqa: ANN401 (any type; pydantic is imported where it is needed)
-    from pydantic import TypeAdapter
-
-    return TypeAdapter(kind)

@@ -26,7 +26,7 @@ def parse(record_type: type[_Record], document: object) -> _Record:
     from pydantic import ValidationError
 
     try:
-        record: _Record = _adapter(cast("Hashable", record_type)).validate_python(document)
+        record: _Record = type_adapter(cast("Hashable", record_type)).validate_python(document)
     except ValidationError as error:
         problems = error.errors()
         place = ".".join(map(str, problems[0]["loc"])) or "top level"
@@ -36,7 +36,7 @@ def parse(record_type: type[_Record], document: object) -> _Record:
 
 
 @cache
-def _adapter(record_type: Any) -> Any:  # noqa: ANN401 (pydantic is imported lazily)
+def type_adapter(record_type: Any) -> Any:  # noqa: ANN401 (pydantic is imported lazily)
     from pydantic import TypeAdapter
 
     return TypeAdapter(record_type)

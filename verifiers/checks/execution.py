@@ -10,6 +10,7 @@ from pyspark.sql import Column, DataFrame, Row, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import IntegerType, StringType, StructField, StructType
 
+from harness.core.support.grouping import by_key
 from harness.journals.verdict import CAUSE_CODE, ViolationExample
 from verifiers.checks.attribution import attributed
 from verifiers.checks.checker import CHECKERS
@@ -244,9 +245,7 @@ def _summarise(found: DataFrame) -> dict[int, CheckResults]:
         )
         .where(F.col("rank") <= MAX_EXAMPLES)
     )
-    by_member: dict[int, list[Row]] = {}
-    for row in first.collect():
-        by_member.setdefault(row[MEMBER], []).append(row)
+    by_member = by_key(first.collect(), lambda row: row[MEMBER])
     return {number: _summary(rows) for number, rows in by_member.items()}
 
 

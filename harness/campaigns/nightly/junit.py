@@ -8,6 +8,7 @@ from junitparser import Error, Failure, JUnitXml, Properties, Property, Skipped,
 from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.campaigns.nightly.run_log import NightRun
 from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from verifiers.report import units
 
@@ -23,9 +24,7 @@ def write_junit(
     lists each run in its properties. A case with only known findings is skipped. `gaps` become the
     error of an extra case, `campaign`.
     """
-    cases: dict[str, list[NightRun]] = {}
-    for run in runs:
-        cases.setdefault(case_name(run.result), []).append(run)
+    cases = by_key(runs, lambda run: case_name(run.result))
     suite = TestSuite("kafka-chaos nightly")
     for name, case_runs in cases.items():
         suite.add_testcase(_case(name, case_runs, known))

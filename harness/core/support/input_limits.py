@@ -71,6 +71,15 @@ def read_limited(path: Path, *, what: str, max_bytes: int = MAX_SETTINGS_FILE_BY
     return content
 
 
+def nesting(value: object) -> int:
+    """Return the levels of objects and arrays in a decoded value."""
+    levels, level = 0, [value]
+    while nested := [each for each in level if isinstance(each, dict | list)]:
+        levels += 1
+        level = [v for each in nested for v in (each.values() if isinstance(each, dict) else each)]
+    return levels
+
+
 def check_combinations(count: int, *, what: str) -> None:
     """Raise UsageError for a matrix that is too large to plan."""
     if count > MAX_COMBINATIONS:

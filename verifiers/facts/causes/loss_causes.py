@@ -24,6 +24,7 @@ from itertools import pairwise, product, zip_longest
 from typing import Any
 
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
+from harness.core.support.grouping import by_key
 from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from harness.journals.reasons import LossCause, LossCode
@@ -338,9 +339,7 @@ def _choices(cuts: Sequence[tuple[int, Truncation]]) -> Iterator[Sequence[tuple[
     """Yield each choice of one truncation per broker that includes the last truncation."""
     if not cuts:
         return
-    by_broker: dict[int, list[tuple[int, Truncation]]] = {}
-    for each in cuts:
-        by_broker.setdefault(each[1].broker, []).append(each)
+    by_broker = by_key(cuts, lambda cut: cut[1].broker)
     by_broker[cuts[-1][1].broker] = [cuts[-1]]
     yield from product(*by_broker.values())
 

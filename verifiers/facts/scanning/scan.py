@@ -15,6 +15,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import StructType
 
 from harness.core.errors import HistoryUnreadable
+from verifiers.facts.cycles.arrays import changes
 from verifiers.facts.history.recorded import History
 from verifiers.spark import storage
 from verifiers.spark.arrow import BatchFunction, frame_of, map_in_arrow
@@ -193,9 +194,5 @@ def grouped(keys: Sequence[Numbers]) -> Numbers:
 
 
 def starts_of(keys: Sequence[Numbers]) -> Numbers:
-    """Return the index of each row that starts a new key. The arrays must not be empty."""
-    new = np.zeros(len(keys[0]), dtype=np.bool_)
-    new[0] = True
-    for key in keys:
-        new[1:] |= key[1:] != key[:-1]
-    return np.flatnonzero(new)
+    """Return the index of each row that starts a new key."""
+    return np.flatnonzero(changes(*keys))

@@ -9,12 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from harness.app_records import rows
-from harness.app_records.columns import Columns, nesting
+from harness.app_records.columns import Columns
 from harness.app_records.dumps import DumpReader
 from harness.app_records.templates import SAMPLE_RUN
 from harness.core.app.formats import AppFormats, InputFormat
 from harness.core.app.model import ID_PATTERN, _ids_in, id_of, uuid_of
 from harness.core.errors import UsageError
+from harness.core.support.input_limits import nesting
 from harness.history.format import read_frames
 from harness.history.row_groups import BATCH_BYTES
 from harness.history.seal import seal
