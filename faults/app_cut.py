@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from faults.support.app_instances import app_traits
-from faults.support.program_rule import ProgramRule, ProgramRuleFault, needs_requests
-from harness.core.deployment.spec import ClusterSpec
+from faults.support.program_rule import ProgramRule, ProgramRuleFault
 from harness.core.fault import FaultTraits, fault
 
 
@@ -26,9 +25,6 @@ class AppCut(ProgramRuleFault):
     traits: ClassVar[FaultTraits] = app_traits(
         "a connection of the program must be closed, and it must connect again"
     )
-
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        return needs_requests("app_cut", cluster)
 
     def rule(self) -> ProgramRule:
         return ProgramRule({"effect": "close"}, "closed connection of {sender}")

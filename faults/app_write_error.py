@@ -4,8 +4,7 @@ from dataclasses import dataclass
 from typing import ClassVar, Literal
 
 from faults.support.app_instances import app_traits
-from faults.support.program_rule import ProgramRule, ProgramRuleFault, needs_requests
-from harness.core.deployment.spec import ClusterSpec
+from faults.support.program_rule import ProgramRule, ProgramRuleFault
 from harness.core.fault import FaultTraits, fault
 from harness.core.kafka.apis import api_key
 
@@ -55,9 +54,6 @@ class AppWriteError(ProgramRuleFault):
     )
 
     kind: Literal["fatal", "retriable", "unavailable", "lost"] = "fatal"
-
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        return needs_requests("app_write_error", cluster)
 
     def rule(self) -> ProgramRule:
         return _RULES[self.kind]

@@ -1,11 +1,10 @@
 """The case in which the program's producer gives up on its writes."""
 
 from faults.app_write_error import AppWriteError
-from faults.cases.kafka import NOT_ATOMIC
+from faults.cases.kafka import NOT_ATOMIC, without_responses
 from harness.core.app.advice import SEMANTICS, Advice
 from harness.core.app.case import CASES, Case
-from harness.core.app.model import Application, AppSpec
-from harness.core.app.traffic import AppProfile
+from harness.core.app.model import Application
 
 _LONGEST_S = 300.0
 """librdkafka's message.timeout.ms. It also applies to a library that is not known."""
@@ -27,15 +26,11 @@ def _outage_s(app: Application) -> float:
     return app.spec.outage_s or max(timeouts_s, default=_LONGEST_S) + _MARGIN_S
 
 
-def _without_responses(_: AppSpec, profile: AppProfile) -> str:
-    return "with acks=0 the program gets no response" if profile.acks == ("0",) else ""
-
-
 CASES.register("delivery-timeout")(
     Case(
         name="delivery-timeout", what="writes failed for longer than a producer retries them",
         fault=AppWriteError("unavailable"), hold_s=_LONGEST_S + _MARGIN_S, outage_s=_outage_s,
-        family="write error", position=40, api="Produce", inapplicable=_without_responses,
+        family="write error", position=40, api="Produce", inapplicable=without_responses,
         is_on_request=True, need="no-replay",
         advice=(
             Advice(

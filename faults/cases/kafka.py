@@ -62,7 +62,7 @@ def _without_output_topic(spec: AppSpec, profile: AppProfile) -> str:
     return "" if may_write else "the program writes to no output topic"
 
 
-def _without_responses(_: AppSpec, profile: AppProfile) -> str:
+def without_responses(_: AppSpec, profile: AppProfile) -> str:
     return "with acks=0 the program gets no response" if profile.acks == ("0",) else ""
 
 
@@ -264,7 +264,7 @@ def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value o
     )
     if api == "Produce":
         return replace(before, need="commit-while-held"), replace(
-            after, inapplicable=_without_responses
+            after, inapplicable=without_responses
         )
     need: Need | None = "commit" if api == "OffsetCommit" else None
     return replace(before, need=need), replace(after, need=need)
@@ -313,7 +313,7 @@ _IN_ORDER = (
     Case(
         name="writes-refused", what="writes were refused with an error that clients do not retry",
         fault=AppWriteError("fatal"), hold_s=5, family="write error", api="Produce",
-        inapplicable=_without_responses, need="no-replay",
+        inapplicable=without_responses, need="no-replay",
         advice=(
             Advice(
                 anomaly="app-missing", source=SEMANTICS,
@@ -337,14 +337,14 @@ _IN_ORDER = (
     Case(
         name="response-lost", what="responses to Produce requests were lost",
         fault=AppWriteError("lost"), hold_s=1, family="write error", api="Produce",
-        inapplicable=_without_responses,
+        inapplicable=without_responses,
         # The program may read the copies, from a topic that repartitions its records.
         advice=(replace(NO_IDEMPOTENCE[0], explains_rows=("too-high",)), NO_IDEMPOTENCE[1]),
     ),
     Case(
         name="request-failed", what="Produce requests failed while the next ones succeeded",
         fault=AppWriteError("retriable"), hold_s=3, family="write error", api="Produce",
-        inapplicable=_without_responses, advice=NO_IDEMPOTENCE,
+        inapplicable=without_responses, advice=NO_IDEMPOTENCE,
     ),
     Case(
         name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",

@@ -13,6 +13,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, Target
 from harness.core.hit import Hit
+from harness.core.support.registry import registered_name
 from harness.security.access import why_requests_are_unseen
 
 
@@ -63,6 +64,9 @@ class ProgramRuleFault(ABC):
 
     @abstractmethod
     def rule(self) -> ProgramRule: ...
+
+    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
+        return needs_requests(registered_name(self), cluster)
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
