@@ -16,6 +16,7 @@ from harness.cluster.protocol.change_admin import ChangeAdmin
 from harness.core.changes import Change
 from harness.core.errors import KafkaChaosError
 from harness.core.wait import wait_until
+from harness.journals.parsing import parse
 from harness.provision.engine import connect
 from harness.security.access import Access
 
@@ -48,14 +49,7 @@ class UndoRequest:
 
     @classmethod
     def read(cls, text: str) -> "UndoRequest":
-        document = json.loads(text)
-        return cls(
-            access=Access.read(document["access"]),
-            cluster_id=document["cluster_id"],
-            is_kraft=document["is_kraft"],
-            changes=tuple(map(Change.read, document["changes"])),
-            processes=tuple(BrokerProcess(**process) for process in document["processes"]),
-        )
+        return parse(cls, json.loads(text))
 
 
 def undo(request: UndoRequest, admin: ChangeAdmin) -> None:
