@@ -35,11 +35,6 @@ def known_findings(path: Path | None) -> KnownFindings:
     return KnownFindings(entries=entries, today=today, builtin=builtin or lists_builtin)
 
 
-def read_known(path: Path) -> tuple[Known, ...]:
-    """Return the entries of a file; raise UsageError with one line per mistake."""
-    return _read(path)[0]
-
-
 def _read(path: Path) -> tuple[tuple[Known, ...], bool]:
     """Return the entries of a file, and whether it also lists `builtin`."""
     file = read_yaml(path, what="file of known findings")

@@ -141,8 +141,7 @@ class Voter:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FeatureLevels:
-    """A feature's finalized level (0 if it is off), and the range that one broker supports."""
+    """A feature's finalized level (0 if it is off), and the highest that one broker supports."""
 
     finalized: int
-    min_supported: int
     max_supported: int

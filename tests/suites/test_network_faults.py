@@ -193,9 +193,9 @@ def test_a_fault_without_effect_is_not_confirmed(cluster, fault, monkeypatch):
 @pytest.mark.parametrize("by_s", [5, -5])
 def test_clock_jump_shifts_the_brokers_append_time(cluster, injected, by_s):
     def append_offset_s():
-        before_ns = cluster.host_clock_ns()
+        before_ns = cluster.sample_clock().host_ns
         appended_s = send(cluster).timestamp()[1] / 1000
-        return appended_s - cluster.host_clock_ns() / 1e9, appended_s - before_ns / 1e9
+        return appended_s - cluster.sample_clock().host_ns / 1e9, appended_s - before_ns / 1e9
 
     with injected(ClockJump(by_s=by_s), cluster.leader_of(TOPIC, 0)):
         least_s, most_s = append_offset_s()

@@ -260,10 +260,6 @@ class DockerCluster(AgentCluster):
         response = self.agent.ask("log_ends", topics=list(topics), brokers=brokers)
         return [ReplicaEnd(**log) for log in response["logs"]]
 
-    def host_clock_ns(self) -> int:
-        """Return the wall clock of the Docker host, in nanoseconds since the epoch."""
-        return self.sample_clock().host_ns
-
     def sample_clock(self) -> ClockSample:
         return self.agent.sample_clock()
 

@@ -154,7 +154,6 @@ def features(access: Access) -> dict[str, FeatureLevels]:
     return {
         name: FeatureLevels(
             finalized=levels.get("finalized", (0, 0))[1],
-            min_supported=levels.get("supported", (0, 0))[0],
             max_supported=levels.get("supported", (0, 0))[1],
         )
         for name, levels in described.items()

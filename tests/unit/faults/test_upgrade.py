@@ -25,7 +25,7 @@ LEVELS = {"metadata.version": (21, 30), "transaction.version": (0, 2), "kraft.ve
 class Controller(FakeOperations):
     def features(self):
         return {
-            name: FeatureLevels(finalized=level, min_supported=0, max_supported=highest)
+            name: FeatureLevels(finalized=level, max_supported=highest)
             for name, (level, highest) in LEVELS.items()
         }
 

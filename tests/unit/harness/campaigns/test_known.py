@@ -13,7 +13,7 @@ from harness.campaigns.nightly.known_findings import Known, KnownFindings
 from harness.campaigns.nightly.run_log import CONTROL, NightRun
 from harness.campaigns.shared.campaign import Session
 from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.cli.known_file import known_findings, read_known
+from harness.cli.known_file import known_findings
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.journals.reasons import ReasonCode
@@ -285,7 +285,7 @@ def test_an_error_in_the_file_is_reported_with_its_position(
     path.write_text(text)
 
     with pytest.raises(UsageError) as raised:
-        read_known(path)
+        known_findings(path)
 
     assert words in str(raised.value)
     assert str(path) in str(raised.value)

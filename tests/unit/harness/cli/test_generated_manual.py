@@ -10,7 +10,7 @@ import yaml
 
 from harness.cli import manual
 from harness.cli.file_kinds import kind_of_file
-from harness.cli.known_file import read_known
+from harness.cli.known_file import known_findings
 from harness.cli.settings_reference import files
 from harness.core.errors import UsageError
 from harness.core.settings.record import all_settings
@@ -121,10 +121,10 @@ def test_the_schema_of_known_findings_agrees_with_their_reader(text, is_valid, t
 
     assert fits("known", text) == is_valid
     if is_valid:
-        read_known(path)
+        known_findings(path)
     else:
         with pytest.raises(UsageError):
-            read_known(path)
+            known_findings(path)
 
 
 def test_init_writes_the_schema_that_its_file_names_and_spares_another(invoke, tmp_path):

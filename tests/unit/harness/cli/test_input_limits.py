@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.known_file import read_known
+from harness.cli.known_file import known_findings
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import read_scenario_file
 from harness.cluster.docker.compose_files.read import read_compose_file
@@ -40,7 +40,7 @@ BAD_YAML = {
 }
 READERS = [
     read_scenario_file,
-    read_known,
+    known_findings,
     lambda path: read_night(path, below=RunSettings(), seed=1),
 ]
 # The first release wrote an integer duration, and steps without a pattern.

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from harness.cli.known_file import read_known
+from harness.cli.known_file import known_findings
 from harness.cli.night_file import read_night
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import as_given
@@ -103,7 +103,7 @@ def test_values_in_a_night_file(tmp_path):
 
 
 def test_versions_in_a_known_file_need_no_quotes(tmp_path):
-    assert read_known(written(tmp_path, KNOWN))[0].versions == ("3.10", "<2.8")
+    assert known_findings(written(tmp_path, KNOWN)).entries[0].versions == ("3.10", "<2.8")
 
 
 def test_the_extension_may_be_in_upper_case():
@@ -117,7 +117,7 @@ def test_the_units_of_a_duration_descend():
 
 
 @pytest.mark.parametrize(
-    ("read", "text"), [(flags_in, SCENARIO), (night_in, NIGHT), (read_known, KNOWN)],
+    ("read", "text"), [(flags_in, SCENARIO), (night_in, NIGHT), (known_findings, KNOWN)],
     ids=["scenario", "night", "known"],
 )  # fmt: skip
 def test_a_corrupt_file_gives_a_result_or_an_error(tmp_path, read, text):

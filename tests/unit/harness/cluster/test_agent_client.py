@@ -231,7 +231,7 @@ def test_a_time_is_read_as_nanoseconds() -> None:
     cluster = DockerCluster.__new__(DockerCluster)
     cluster.agent = Engine({"wall_ns": 1_795_284_381_663_841_935, "up_ns": 5}).agent()
 
-    assert cluster.host_clock_ns() == 1_795_284_381_663_841_935
+    assert cluster.sample_clock().host_ns == 1_795_284_381_663_841_935
 
 
 def test_a_command_without_a_method_is_sent_to_a_node_under_the_lease() -> None:
