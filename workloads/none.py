@@ -22,11 +22,9 @@ class NoClients(Load):
         )
 
     def clients(self, contract: Contract) -> tuple[ClientSpec, ...]:
-        """Return no clients."""
         del contract
         return ()
 
     def readers(self, contract: Contract) -> tuple[ClientSpec, ...]:
-        """Return no readers."""
         del contract
         return ()

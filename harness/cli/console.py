@@ -137,7 +137,6 @@ def _counts(counts: dict[str, int]) -> str:
 
 
 def print_lines(lines: Sequence[str]) -> None:
-    """Print the lines of a summary."""
     for line in lines:
         err.print(Text(with_installed_pages(visible(line, LONGEST_TEXT))))
 

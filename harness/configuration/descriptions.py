@@ -93,27 +93,22 @@ def parse_calls(setting: Setting, calls: Sequence[str | Mapping[str, Any]]) -> t
 
 
 def parse_steps(given: Sequence[Mapping[str, Any]] | None) -> tuple[Step, ...] | None:
-    """Parse the steps of a run's settings, if it has any."""
     return None if given is None else tuple(parse_step(step, topic=RUN_TOPIC) for step in given)
 
 
 def parse_fault(given: str | Mapping[str, Any]) -> Fault:
-    """Parse a fault."""
     return _parse(given, FAULTS)
 
 
 def parse_pattern(given: str | Mapping[str, Any]) -> Pattern:
-    """Parse a pattern."""
     return _parse(given, PATTERNS)
 
 
 def parse_event(given: str | Mapping[str, Any], *, topic: str | None = None) -> Event:
-    """Parse an event."""
     return _parse(given, EVENTS, topic=topic)
 
 
 def parse_target(given: str | Mapping[str, Any], *, topic: str | None = None) -> Target:
-    """Parse a target."""
     return _parse(given, TARGETS, topic=topic)
 
 

@@ -70,7 +70,6 @@ class OpHistoryFile:
         return self._file is None
 
     def new_process(self) -> int:
-        """Return an unused process number."""
         with self.lock:
             self._processes += 1
             return self.recording << PROCESS_BITS | (self._processes - 1)

@@ -109,7 +109,6 @@ def settings_files(run: Path) -> dict[int, str]:
 
 
 def acks_all_processes(path: Path) -> list[int]:
-    """Return the processes that are configured with acks=all."""
     return [
         process
         for process, settings in client_settings(RunDir.open(path)).items()

@@ -13,7 +13,6 @@ def write_effective_config(node_folder: Path, settings: Mapping[str, object]) ->
 
 
 def effective_config_files(run: Path) -> list[Path]:
-    """Return the file of each broker that has one."""
     return sorted(run.glob(f"cluster/*/{_NAME}"))
 
 

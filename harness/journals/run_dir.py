@@ -133,7 +133,6 @@ class RunDir:
 
     @property
     def name(self) -> str:
-        """The name of the run."""
         return self.path.name
 
     @property

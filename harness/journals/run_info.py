@@ -218,7 +218,6 @@ class RunInfo:
 
     @property
     def topic_names(self) -> list[str]:
-        """The names of the topics under test."""
         return [topic.name for topic in self.topics]
 
     def is_loaded(self, topic: str) -> bool:
@@ -227,7 +226,6 @@ class RunInfo:
 
     @property
     def finished_phases(self) -> list[tuple[str, int, int]]:
-        """The name, start and end of each phase that finished."""
         return [(p.name, p.from_ns, p.to_ns) for p in self.phases if p.to_ns is not None]
 
     @property

@@ -87,7 +87,6 @@ class FindingPart:
 
     @property
     def kinds(self) -> dict[str, int]:
-        """The counts by kind."""
         by_kind = by_key(self.groups, attrgetter("kind"))
         return {kind: sum(group.count for group in groups) for kind, groups in by_kind.items()}
 

@@ -99,7 +99,6 @@ class ClientProcess:
 
     @property
     def is_running(self) -> bool:
-        """Whether the process is alive."""
         return self._process.poll() is None
 
     @property

@@ -95,7 +95,6 @@ class ClusterWatch:
 
     @property
     def view(self) -> View:
-        """The latest observed state of the cluster."""
         return self._view
 
     def partitions(self) -> Mapping[Partition, PartitionState]:
@@ -108,7 +107,6 @@ class ClusterWatch:
         return [watcher.failure for watcher in self._watchers if watcher.failure]
 
     def start(self) -> None:
-        """Start polling."""
         if "groups" in self._needs and self._group is not None:
             self._group_watch = GroupWatch(
                 self._cluster.access, self._group, is_share=self._is_share

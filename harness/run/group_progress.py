@@ -40,5 +40,4 @@ class CommittedOffsets:
         return self.workload.stuck_after_s
 
     def positions(self, ends: Mapping[int, int | None]) -> Mapping[int, int]:
-        """Return the committed offsets."""
         return self.admin.group_offsets(self.workload.group, self.workload.topic, sorted(ends))

@@ -77,7 +77,6 @@ class GroupWatch:
         return self._watcher.failure
 
     def close(self) -> None:
-        """Stop polling."""
         self._watcher.stop(limit_s=5)
         self._poller.close()
 

@@ -48,7 +48,6 @@ class Monitor:
 
     @property
     def states(self) -> Mapping[tuple[str, int], PartitionState]:
-        """The latest state of each partition under test."""
         # Copied first, because the monitor's thread adds entries.
         return {key: state for key, state in dict(self._known).items() if key[0] in self._topics}
 

@@ -100,12 +100,10 @@ class ScenarioRun:
 
     @property
     def name(self) -> str:
-        """The scenario's name."""
         return self.scenario.name
 
     @property
     def cluster(self) -> ClusterSpec:
-        """The cluster to start."""
         return cluster_to_start(self.scenario)
 
     @property
@@ -142,7 +140,6 @@ class ScenarioRun:
         return workload.topics(self.contract)
 
     def readers(self) -> tuple[ClientSpec, ...]:
-        """Return the workload's final readers."""
         return self.scenario.workload.readers(self.contract)
 
     def described(self) -> Mapping[str, Any]:
@@ -170,7 +167,6 @@ class ScenarioRun:
         return shlex.join(["kafka-chaos", "run", "--again", str(run), *context, *allowed])
 
     def plan_json(self, seed: int) -> str:
-        """Return the schedule for the seed."""
         return plan_json(self.scenario, seed)
 
     def _possible_steps(self, seed: int) -> Sequence[Step]:

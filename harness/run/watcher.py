@@ -34,7 +34,6 @@ class Watcher:
         self._thread = threading.Thread(target=self._watch, daemon=True, name=name)
 
     def start(self) -> None:
-        """Start polling."""
         self._thread.start()
 
     def stop(self, *, limit_s: float = 10.0) -> bool:

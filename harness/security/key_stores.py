@@ -24,7 +24,6 @@ _PEM_BLOCK = re.compile(
 
 
 def trusted_certificates(content: bytes, password: str | None) -> str:
-    """Return the certificates of a truststore."""
     if jks.is_jks(content):
         entries = jks.read_entries(content, password)
         certificates = _parsed(der for entry in entries for der in entry.certificates[:1])

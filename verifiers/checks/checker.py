@@ -162,7 +162,6 @@ def _names(given: str | Sequence[str]) -> tuple[str, ...]:
 
 
 def checkers_of_runs() -> list[str]:
-    """Return the names of the checkers that apply to run folders."""
     return [name for name, check in CHECKERS.items() if check.applies_to(Input.RUN_FOLDER)]
 
 

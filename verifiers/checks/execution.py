@@ -74,7 +74,6 @@ class CheckResults:
 
     @property
     def checkers(self) -> dict[str, str]:
-        """The state of each checker."""
         return {name: decision.state for name, decision in self.decisions.items()}
 
     def groups_of(self, anomaly: str) -> Mapping[Group, GroupCount]:

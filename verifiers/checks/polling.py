@@ -199,7 +199,6 @@ def _skipping_records(turns: DataFrame, log: DataFrame) -> DataFrame:
 
 
 def jump_kind() -> Column:
-    """Return the kind of a jump between two polls."""
     without_cause = F.when(F.col("mode") == "assign", "reset").otherwise("kept")
     return F.when(F.col("is_kept"), without_cause).otherwise(F.col("mode"))
 
@@ -218,7 +217,6 @@ def jump_span() -> Column:
 
 
 def jump_details() -> dict[str, Column]:
-    """Return the details of a jump between two polls."""
     effect = F.when(F.col("reset_to").isNotNull(), Effect.OFFSET_RESET.value)
     return poll_details() | {"effect": effect}
 

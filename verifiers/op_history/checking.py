@@ -83,7 +83,6 @@ class BatchResults:
 
     @property
     def checkers(self) -> dict[str, str]:
-        """The state of each checker."""
         return {name: decision.state for name, decision in self.decisions.items()}
 
     def found_in(self, run: int) -> HistoryResults:

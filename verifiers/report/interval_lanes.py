@@ -49,7 +49,6 @@ _NUMBERED = 12.0
 
 
 def phases_lane(record: RunRecord, axis: TimeAxis) -> Drawing:
-    """Return the lane of the phases."""
     lane = Drawing(name="phase", height=16, described="phases of the run")
     shown = [p for p in record.phases if axis.shows(p.from_s, p.to_s)]
     for number, phase in enumerate(shown):

@@ -168,7 +168,6 @@ class Gap:
 
     @property
     def width_s(self) -> float:
-        """Its length in seconds."""
         return self.to_s - self.from_s
 
 

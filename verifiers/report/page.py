@@ -46,7 +46,6 @@ _DIVERGENCE = "replica-divergence"
 
 
 def render(record: RunRecord) -> str:
-    """Return the report as one HTML document."""
     template = page_template(
         _HERE / "page.html.j2",
         instant=units.instant,

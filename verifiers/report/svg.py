@@ -77,7 +77,6 @@ class Drawing:
     fixed: list[Markup] = field(default_factory=list)
 
     def markup(self, axis: TimeAxis) -> Markup:
-        """Return the finished lane."""
         head = text("name", 0, 12, self.name)
         if self.note:
             head += text("note", 0, 24, self.note)
@@ -100,7 +99,6 @@ def num(value: float) -> str:
 
 
 def join(parts: Iterable[Markup]) -> Markup:
-    """Concatenate markup."""
     return Markup("").join(parts)
 
 
@@ -152,7 +150,6 @@ def text(kind: str, x: float, y: float, content: str) -> Markup:
 
 
 def text_width(content: str) -> float:
-    """Return the width that a label needs."""
     return len(content) * CHAR_WIDTH + 4
 
 

@@ -90,7 +90,6 @@ class RunInput:
 
     @property
     def kafka(self) -> str:
-        """The brokers' version."""
         return self.info.kafka
 
     @property

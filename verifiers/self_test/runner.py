@@ -84,7 +84,6 @@ class InjectionOutcome:
 
     @property
     def outcome(self) -> str:
-        """The outcome as the JSON output spells it."""
         if self.skipped:
             return "not planted"
         return "found" if self.passed else "failed"

@@ -13,7 +13,6 @@ from verifiers.run_folder.folder import RunInput
 def with_cases(
     section: AppSection, run: RunInput, findings: Mapping[str, AnomalyFinding]
 ) -> AppSection:
-    """Return the section `app` with its `cases`."""
     cases, first = checked_cases(run), run.app and run.app.first_case
     forbidden, undecided = (ruled(section, findings, each) for each in ("forbidden", "unknown"))
     # The first case comes before the baseline, so it also has what goes wrong without a fault.

@@ -119,7 +119,6 @@ class Fingerprint:
         return f" · matches {', '.join(self.defects)}" if self.defects else ""
 
     def document(self) -> dict[str, Any]:
-        """Return the fingerprint as a JSON object."""
         return {"id": self.id, "text": self.text, **asdict(self)}
 
 

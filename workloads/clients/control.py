@@ -53,7 +53,6 @@ class Control:
         self._next_ns = 0
 
     def listen(self) -> None:
-        """Start reading the commands."""
         # Drop progress lines rather than block when the harness does not read them.
         os.set_blocking(self._replies, False)
         threading.Thread(target=self._read_stdin, name="stdin", daemon=True).start()

@@ -202,15 +202,12 @@ class Producer:
         self._call("init_transactions", timeout)
 
     def begin_transaction(self) -> None:
-        """Begin a transaction."""
         self._call("begin_transaction", RESPONSE_S)
 
     def commit_transaction(self, timeout: float = _NO_TIMEOUT_S) -> None:
-        """Commit the transaction."""
         self._call("commit_transaction", timeout)
 
     def abort_transaction(self, timeout: float = _NO_TIMEOUT_S) -> None:
-        """Abort the transaction."""
         self._call("abort_transaction", timeout)
 
     def send_offsets_to_transaction(
@@ -280,7 +277,6 @@ class Consumer:
         self._pipe.call({"op": "assign", "partitions": assignment}, RESPONSE_S)
 
     def seek(self, partition: TopicPartition) -> None:
-        """Seek to an offset."""
         tp = [partition.topic, partition.partition, _offset(partition)]
         self._pipe.call({"op": "seek", "partition": tp}, RESPONSE_S)
 
@@ -423,7 +419,6 @@ class Consumer:
     def get_watermark_offsets(
         self, partition: TopicPartition, timeout: float = _NO_TIMEOUT_S
     ) -> tuple[int, int]:
-        """Return a partition's low and high watermarks."""
         tp = [partition.topic, partition.partition]
         request = {"op": "ends", "partition": tp, "timeout_ms": int(timeout * 1000)}
         response = self._pipe.call(request, timeout + 5)

@@ -135,7 +135,6 @@ class Message:
         self._key, self._value, self._headers, self._error = key, value, headers, error
 
     def topic(self) -> str:
-        """Return the topic."""
         return self._topic
 
     def partition(self) -> int:
@@ -147,15 +146,12 @@ class Message:
         return self._offset
 
     def key(self) -> bytes | None:
-        """Return the key."""
         return self._key
 
     def value(self) -> bytes | None:
-        """Return the value."""
         return self._value
 
     def headers(self) -> list[tuple[str, bytes]] | None:
-        """Return the headers."""
         return self._headers
 
     def error(self) -> KafkaError | None:
@@ -316,7 +312,6 @@ class Pipe:
         return not self._listener.is_alive()
 
     def kill(self) -> None:
-        """Kill the process."""
         self._process.kill()
         self._listener.join(_EXIT_S)
         with suppress(OSError):

@@ -123,7 +123,6 @@ class Pace:
         return 0, max(0.001, next_s, self._tick_s - since_tick_s)
 
     def sent(self, count: int) -> None:
-        """Count records that were sent."""
         self._sent += count
         self._left -= count
 

@@ -52,7 +52,6 @@ class CommandBatch:
 
     @property
     def sent(self) -> int:
-        """The number of records sent."""
         return sum(map(len, self.values))
 
     @property
@@ -62,7 +61,6 @@ class CommandBatch:
         return not self.open and done == self.sent
 
     def reply(self) -> dict[str, Any]:
-        """Return the reply to the command."""
         return {
             "reply": self.order,
             "ok": _consecutive(self.offsets),

@@ -92,7 +92,6 @@ class TransactionalProducer:
                 return
 
     def begin(self) -> None:
-        """Begin a transaction."""
         try:
             self._producer.begin_transaction()
         except KafkaException as raised:
@@ -127,17 +126,14 @@ class TransactionalProducer:
         return True
 
     def send_offsets(self, offsets: list[TopicPartition], group: object) -> None:
-        """Add a consumer's offsets to the transaction."""
         self._call(
             lambda: self._producer.send_offsets_to_transaction(offsets, group, _REST_OF_TRANSACTION)
         )
 
     def commit(self) -> None:
-        """Commit the transaction."""
         self._call(lambda: self._producer.commit_transaction(_REST_OF_TRANSACTION))
 
     def abort(self) -> None:
-        """Abort the transaction."""
         self._call(lambda: self._producer.abort_transaction(_REST_OF_TRANSACTION))
 
     def discard(self) -> None:

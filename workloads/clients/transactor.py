@@ -114,7 +114,6 @@ class Transactor:
 
     @property
     def used(self) -> int:
-        """The count of sequence numbers used."""
         return self._next_value
 
     def open(self) -> None:

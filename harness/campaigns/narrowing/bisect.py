@@ -243,7 +243,6 @@ class BisectSummary:
         return still_missed(bisect.tally(bisect.bad).rate, bisect.tally(bisect.bounds[1]).clean)
 
     def lines(self) -> list[str]:
-        """Return the summary for a console."""
         bisect = self.bisect
         lines = [bisect.answer]
         for kafka in bisect.releases:
@@ -259,7 +258,6 @@ class BisectSummary:
         return [*lines, *self.state.notes, *bisect.trials.gaps]
 
     def document(self) -> dict[str, Any]:
-        """Return the summary as one JSON object."""
         bisect = self.bisect
         bad, good = bisect.bounds
         return {

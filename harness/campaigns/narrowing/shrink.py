@@ -72,7 +72,6 @@ class Shrink:
     _smallest: Candidate | None = None
 
     def __post_init__(self) -> None:
-        """Set up the trials."""
         self.trials = Trials(finding=self.finding, cell=self._cell)
 
     @property
@@ -367,11 +366,9 @@ class ShrinkSummary:
 
     @property
     def is_reproduced(self) -> bool:
-        """Whether any run reproduced the finding."""
         return self.smallest is not None
 
     def lines(self) -> list[str]:
-        """Return the summary for a console."""
         if self.smallest is None or self.before is None:
             headline = f"{self.finding} of {self.run} was not reproduced in {self.runs} runs."
             return [headline, *self.state.notes, *self.gaps]
@@ -392,7 +389,6 @@ class ShrinkSummary:
         return [*lines, *self.state.notes, *self.gaps]
 
     def document(self) -> dict[str, Any]:
-        """Return the summary as one JSON object."""
         return {
             "schema": SCHEMA,
             "state": self.state.value,

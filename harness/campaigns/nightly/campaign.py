@@ -205,7 +205,6 @@ class NightSummary:
         return dict(sorted(totals.items(), key=lambda item: (-item[1]["runs"], item[0])))
 
     def lines(self) -> list[str]:
-        """Return the console output."""
         titles = [title(result.settings) for result in self.results]
         width = max(map(len, titles), default=0)
         verdict_width = max([8, *(len(result.ended) for result in self.results)])

@@ -65,7 +65,6 @@ class Pruned:
     max_bytes: int | None = None
 
     def lines(self, *, dry_run: bool) -> list[str]:
-        """Return the console output."""
         plural = "" if len(self.runs) == 1 else "s"
         runs = f"{len(self.runs):,} passing run{plural}"
         freed, size = size_text(self.freed_bytes), size_text(self.size_bytes)

@@ -45,7 +45,6 @@ def skipped_faults(results: Collection[ScenarioResult]) -> list[SkippedFault]:
 
 
 def fault_names(settings: RunSettings) -> set[str]:
-    """Return the names of the faults that the settings list."""
     return {registered_name(fault) for name in _FAULT_LISTS for fault in settings.get(name) or ()}
 
 

@@ -203,7 +203,6 @@ class SearchSummary:
         return self.time_spent.runs_an_hour
 
     def lines(self) -> list[str]:
-        """Return the console output."""
         reached = sum(map(bool, self.situations.values()))
         verdicts = Counter(result.verdict.name for result in self.firsts)
         tally = ", ".join(f"{verdicts[v.name]} {v.name}" for v in Verdict if verdicts[v.name])

@@ -247,7 +247,6 @@ def campaigns_in(store: Path, name: str) -> list[Path]:
 
 
 def stored_settings(folder: Path) -> dict[str, Any]:
-    """Return a campaign's stored settings."""
     return upgrade_campaign(read_object(folder / _SETTINGS))
 
 

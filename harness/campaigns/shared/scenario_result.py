@@ -198,7 +198,6 @@ class ScenarioResult:
         return {name: n for name, each in self.anomalies.items() if (n := each.forbidden_count)}
 
     def document(self) -> dict[str, Any]:
-        """Return the result as a JSON object."""
         return {
             "schema": SCHEMA,
             "format": FORMAT,

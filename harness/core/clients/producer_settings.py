@@ -31,7 +31,6 @@ class ProducerGuarantees:
     max_in_flight: int
 
     def contract_fields(self) -> dict[str, Any]:
-        """Return the fields of a contract with these settings."""
         return asdict(self) | ({"retries": None} if self.retries >= UNLIMITED_RETRIES else {})
 
 

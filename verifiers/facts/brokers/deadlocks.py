@@ -17,7 +17,6 @@ _MAX_METHODS = 8
 
 
 def read_deadlocks(run: RunInput) -> list[_Row]:
-    """Return the rows of the `deadlocks` frame."""
     # A fault on any node can delay a request that is sent under a lock.
     faults = [f for f in run.decided_faults if f.victims and not f.traits.cuts_clients]
     taken = (dump for dump in THREADS.read(run.path) if dump.pid)

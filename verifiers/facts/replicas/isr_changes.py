@@ -54,7 +54,6 @@ class IsrChange:
 
     @property
     def left(self) -> frozenset[int]:
-        """The replicas that left the ISR."""
         return self.before - self.after
 
 

@@ -38,7 +38,6 @@ _MAX_ERROR_LENGTH = 300
 
 
 def read_processes(run: RunInput, clock: BrokerClock) -> list[_Row]:
-    """Return the rows of the `processes` frame."""
     document = PROCESSES.read(run.path)
     if document is None:
         return []

@@ -23,7 +23,6 @@ def client_gave_up(copy: RunCopy) -> InjectedChange:
 def add_error(
     copy: RunCopy, template: str, event: str, error: str, anomaly: str, kind: str
 ) -> InjectedChange:
-    """Add an error event to a producer's history."""
     process, message = _client(copy), f"{error}: injected"
     copy.add("event", process=process, f=event, time_ns=copy.contents.after_ns, detail=message)
     detail = {"error": error, "words": message}

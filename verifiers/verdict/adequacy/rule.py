@@ -65,12 +65,10 @@ rule = RULES.register
 
 
 def apply_rules(evidence: RunEvidence) -> dict[str, RuleResult]:
-    """Return the result of every rule, by name."""
     return {name: RULES[name](evidence) for name in RULES}
 
 
 def reasons_of(results: Mapping[str, RuleResult]) -> list[str]:
-    """Return the reasons of all broken rules."""
     return [
         reason
         for result in results.values()
