@@ -1,12 +1,10 @@
 """The methods of `Lab` that read or wait for metadata, JMX and files on the brokers' disks."""
 
 import time
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Sequence
 
 from harness.core.cluster import Broker
 from harness.core.errors import KafkaChaosError
-from harness.journals.records import as_json
 from harness.journals.timeline import TIMELINE, PolledState
 from harness.lab.clients import (
     WAIT_S,
@@ -143,10 +141,6 @@ class ClusterQueries(ScriptContext):
     def polled_states(self) -> list[PolledState]:
         """Return timeline.jsonl: the leaders and ISRs, sampled about four times a second."""
         return TIMELINE.read(self._context.run_dir.path)
-
-    def timeline(self) -> list[Mapping[str, Any]]:
-        """Return the `polled_states` as JSON objects."""
-        return [as_json(state) for state in self.polled_states()]
 
     def checkpoint(self, broker: Broker, name: str, partition: int = 0) -> int | None:
         """Return a partition's offset in a broker's checkpoint file; None if it has no entry.
