@@ -267,7 +267,8 @@ def test_no_random_fault_begins_while_a_restart_would_replay_a_loss(monkeypatch)
 
 
 def test_no_random_fault_begins_while_the_program_is_stalled(monkeypatch):
-    app = Session(monkeypatch, by_key, stalled(lambda v: by_key(v) == 1), restart_helps=False)
+    delay_s = stalled(lambda v: by_key(v) == 1)
+    app = Session(monkeypatch, by_key, delay_s, restart_helps=False, stuck_after_s=20)
     app.stop.wait(3)
 
     for _ in range(2):
