@@ -28,6 +28,8 @@ class MockKafka(MockCluster):
 
     def __init__(self, brokers: int = 3) -> None:
         super().__init__(brokers)
+        # By default, each new group waits 3 s for more members.
+        self._call("group_initial_rebalance_delay_ms", 0)
         self.producer.list_topics(TOPIC, timeout=120)
 
     def append(self, payload: bytes | None, partition: int) -> None:
