@@ -7,8 +7,8 @@ ARGS ?=
 SEED ?= 7
 # Worker processes of `spark`, each with its own JVM; 0 runs the tests in pytest's own process.
 SPARK_WORKERS ?= 2
-# These test files share one Spark job.
-ONE_JOB := tests/spark/test_stories.py tests/spark/test_worse_runs.py
+# Likewise for `unit`. Each worker collects all of its tests.
+UNIT_WORKERS ?= 2
 # The versions of the Python packages. `make lock` updates them, and LOCK= installs the newest.
 LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
@@ -19,6 +19,7 @@ BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted ver
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+BACKGROUND := $(BIN)/python -m tests.background
 # Limits the wait for a package index. macOS has no `timeout`.
 LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
 # Keeps the output of parallel targets apart. macOS's make 3.81 lacks it.
@@ -26,31 +27,26 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock mutants lint images unit clients spark suites suites-and-cases benches pages docs gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock mutants lint images unit clients spark suites lane-spark lane-unit lane-clusters benches pages docs gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
 	@$(BIN)/kafka-chaos run $(ARGS)
 
-# Set-up and the tests that start clients or clusters mostly wait, so the tests that do not depend on
-# timing run beside them, at low priority.
+# Three lanes run at once. The tests of clients and clusters depend on timing and mostly wait, so
+# they have priority. The other two lanes are one process each, and the longer one gets more CPU.
 test: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-images background-lint
-	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-clients background-unit
-	@$(MAKE) --no-print-directory --jobs=2 $(call sync,target) foreground-suites-and-cases background-spark \
-	  SPARK_WORKERS=0 SPARK_OPTIONS='$(addprefix --ignore=,$(ONE_JOB))'
+	@$(MAKE) --no-print-directory --jobs $(call sync,target) lane-spark lane-unit lane-clusters
 
-# The suites end before the Spark tests, so the longest Spark job follows them.
-suites-and-cases: suites
-	@echo "== every checker on every test case, and on worsened runs"
-	@$(BIN)/pytest --quiet $(ONE_JOB)
+lane-spark:
+	@$(BACKGROUND) 5 $(MAKE) --no-print-directory spark SPARK_WORKERS=0
 
-# The output of a foreground target is shown at once, and that of a background target when it ends.
-foreground-%:
-	@$(MAKE) --no-print-directory $(call sync,none) $*
+lane-unit:
+	@$(BACKGROUND) 10 $(MAKE) --no-print-directory --jobs=1 lint unit UNIT_WORKERS=0
 
-background-%:
-	@nice $(MAKE) --no-print-directory $*
+# The output of the suites is shown at once, and that of any other target when it ends.
+lane-clusters: images clients
+	@$(MAKE) --no-print-directory $(call sync,none) suites
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
@@ -98,7 +94,7 @@ mutants: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@echo "== unit tests"
-	@$(BIN)/pytest --quiet --numprocesses=2 --dist=worksteal tests/unit
+	@$(BIN)/pytest --quiet --numprocesses=$(UNIT_WORKERS) --dist=worksteal tests/unit
 
 # These mostly wait for librdkafka, so more workers than cores help.
 clients: $(INSTALLED)
@@ -108,7 +104,7 @@ clients: $(INSTALLED)
 # Each worker has one session. A file stays with its worker, and the slowest files are listed first.
 spark: $(INSTALLED)
 	@echo "== Spark tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder $(SPARK_OPTIONS) tests/spark
+	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
 
 checker-cases: $(INSTALLED)
 	@echo "== every checker on every test case"
