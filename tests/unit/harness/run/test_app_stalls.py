@@ -273,7 +273,7 @@ def test_no_random_fault_begins_while_the_program_is_stalled(monkeypatch):
 
     for _ in range(2):
         with pytest.raises(WaitTimeout, match="had not resumed"):
-            app.await_processing(600)
+            app.await_processing(130)
 
     assert len(app.journal) == 1
 
