@@ -22,7 +22,7 @@ from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
-from verifiers.spark.columns import converted
+from verifiers.spark.columns import converted, is_among
 from verifiers.spark.errors import SPARK_ERRORS, is_unreadable
 from verifiers.spark.plans import keep, known_size, union
 from verifiers.spark.session import is_short
@@ -147,7 +147,7 @@ def _of_selected_runs(
     """Assign violations to runs. Drop those in a run that lacks one of the checker's frames."""
     found = assigned_to_members(violations, members)
     is_foreign = [
-        (F.col("anomaly") == name) & F.expr(f"{MEMBER} not in ({','.join(map(str, runs))})")
+        (F.col("anomaly") == name) & ~is_among(MEMBER, runs)
         for name, runs in runs_by_checker.items()
         if len(runs) < len(members)
     ]

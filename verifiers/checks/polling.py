@@ -10,7 +10,7 @@ from verifiers.facts.history.recorded import History, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
 from verifiers.oracle.causes import Effect
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
+from verifiers.spark.columns import BOOL, INT, LONG, TEXT, is_among, struct
 
 TURNS_SCHEMA = struct(
     process=INT, topic=TEXT, partition=INT, op=LONG, offset=LONG, value=LONG, time_ns=LONG,
@@ -142,7 +142,7 @@ def _with_needless_resets(turns: DataFrame, history: History) -> DataFrame:
     is_valid = F.col("lasting") & ~in_topics(history.removals.topics)
     is_forced = F.col("is_forced") & (F.col("mode") == "assign")
     is_needless = F.coalesce(is_forced & is_valid, F.lit(False))
-    from_start = F.col("is_kept") & ~F.col("process").isin(*sorted(history.resetting_to_end), -1)
+    from_start = F.col("is_kept") & ~is_among("process", history.resetting_to_end)
     return turns.withColumns(
         {
             "reset_to": F.when(is_needless, F.col("due")).when(from_start, 0),
@@ -161,7 +161,7 @@ def _with_kept(turns: DataFrame, history: History) -> DataFrame:
         return turns.withColumn("is_kept", F.lit(False))
     last = last_rebalance("time_ns")
     is_earlier = (last["op"] < F.col("prev_op")) & (last["time_ns"] < F.col("prev_ns"))
-    is_told = F.col("process").isin(*sorted(history.notified))
+    is_told = is_among("process", history.notified)
     is_kept = F.coalesce(is_told & last["is_assigned"] & is_earlier, F.lit(False))
     return with_rebalances(turns, history.events).select(*turns.columns, is_kept.alias("is_kept"))
 

@@ -298,6 +298,8 @@ def _configuration(master: str, heap_mib: int, flags: Sequence[str]) -> SparkCon
         .set("spark.sql.session.timeZone", "UTC")
         # Otherwise every column records its Python call site, at five JVM calls each.
         .set("spark.python.sql.dataFrameDebugging.enabled", "false")
+        # The JVM would record its own stack trace too.
+        .set("spark.sql.dataFrameQueryContext.enabled", "false")
         # Do not render each plan as a string either.
         .set("spark.sql.maxPlanStringLength", "0")
         .set("spark.sql.ui.explainMode", "simple")
@@ -328,6 +330,8 @@ def _configuration(master: str, heap_mib: int, flags: Sequence[str]) -> SparkCon
         .set("spark.default.parallelism", str(cores))
         .set("spark.shuffle.compress", "true")
         .set("spark.locality.wait", "0")
+        # Above this many folders, Spark lists them in a job with one task for each.
+        .set("spark.sql.sources.parallelPartitionDiscovery.threshold", "100000")
         # Each sort, aggregation and broadcast takes at least one page. At the default of 32 MiB,
         # those of one verification fill the heap, and garbage collection takes three times as long.
         .set("spark.buffer.pageSize", "2m")

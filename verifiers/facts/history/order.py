@@ -4,6 +4,7 @@ from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
 from verifiers.facts.history.recorded import History
+from verifiers.spark.columns import is_among
 
 
 def turns(history: History, presorted: DataFrame | None = None) -> DataFrame:
@@ -29,12 +30,12 @@ def turns(history: History, presorted: DataFrame | None = None) -> DataFrame:
         F.lag("time_ns").over(order).alias("prev_ns"),
         (F.lit(False) if presorted is None else F.coalesce(left_out, F.lit(False))).alias("plain"),
     )
-    mode = F.when(F.col("process").isin(*sorted(history.subscribed)), "subscribe")
+    mode = F.when(is_among("process", history.subscribed), "subscribe")
     jumped = (F.col("offset") != F.col("prev_offset") + 1) & ~F.col("plain")
     if history.sharing:
         # A share group promises only that offsets increase within one poll (KIP-932, ordering).
         is_reversed = (F.col("op") == F.col("prev_op")) & (F.col("offset") <= F.col("prev_offset"))
-        jumped &= is_reversed | ~F.col("process").isin(*sorted(history.sharing))
+        jumped &= is_reversed | ~is_among("process", history.sharing)
     modes = {
         "mode": mode.otherwise("assign") if history.subscribed else F.lit("assign"),
         "internal": F.col("op") == F.col("prev_op"),
