@@ -18,11 +18,12 @@ from verifiers.checks.crashes import Crashes
 from verifiers.checks.frame import Frames
 from verifiers.checks.selection import Decision, with_crashes
 from verifiers.facts.causes.matching import SPAN, seen
+from verifiers.facts.history.recorded import is_among
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.schema import ANOMALY_SCHEMA
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
-from verifiers.spark.columns import converted, is_among
+from verifiers.spark.columns import converted
 from verifiers.spark.errors import SPARK_ERRORS, is_unreadable
 from verifiers.spark.plans import keep, known_size, union
 from verifiers.spark.session import is_short

@@ -6,11 +6,11 @@ from pyspark.sql import functions as F
 from verifiers.checks.details import columns
 from verifiers.facts.causes.matching import seen, written
 from verifiers.facts.history.consumption import last_rebalance, with_rebalances
-from verifiers.facts.history.recorded import History, with_ends
+from verifiers.facts.history.recorded import History, is_among, with_ends
 from verifiers.facts.history.removals import in_topics
 from verifiers.facts.scanning.block_digests import BLOCK_BITS
 from verifiers.oracle.causes import Effect
-from verifiers.spark.columns import BOOL, INT, LONG, TEXT, is_among, struct
+from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 TURNS_SCHEMA = struct(
     process=INT, topic=TEXT, partition=INT, op=LONG, offset=LONG, value=LONG, time_ns=LONG,

@@ -1,6 +1,6 @@
 """Helpers to declare DataFrame schemas and convert rows to them."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cache
 
 from pyspark.sql import Column, DataFrame, Window
@@ -53,11 +53,6 @@ def converted(given: Column | str | None, field: StructField) -> Column:
 
 
 _expression = cache(F.expr)
-
-
-def is_among(name: str, numbers: Collection[int]) -> Column:
-    """Like `isin`, which makes several calls to the JVM for each number."""
-    return F.expr(f"{name} in ({','.join(map(str, sorted(numbers)))})" if numbers else "false")
 
 
 def next_value(value: Column, *, within: Sequence[str], order: str) -> Column:

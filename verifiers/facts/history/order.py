@@ -3,8 +3,7 @@
 from pyspark.sql import DataFrame, Window
 from pyspark.sql import functions as F
 
-from verifiers.facts.history.recorded import History
-from verifiers.spark.columns import is_among
+from verifiers.facts.history.recorded import History, is_among
 
 
 def turns(history: History, presorted: DataFrame | None = None) -> DataFrame:

@@ -1,6 +1,6 @@
 """The recorded history of a run as DataFrames, and how to decode its values."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
 from pyspark.sql import Column, DataFrame
@@ -78,6 +78,11 @@ def readable(reads: DataFrame) -> DataFrame:
     checksum or in the wrong topic still shows that its value is in the log.
     """
     return reads.where(is_from_this_run())
+
+
+def is_among(name: str, numbers: Collection[int]) -> Column:
+    """Like `isin`, which makes several calls to the JVM for each number."""
+    return F.expr(f"{name} in ({','.join(map(str, sorted(numbers)))})" if numbers else "false")
 
 
 def is_from_this_run() -> Column:
