@@ -322,9 +322,10 @@ def searched_by(words: list[str]) -> Search:
     """Return the search that the command line makes of these words."""
     command: Any = typer.main.get_command(app)
     search = command.commands["search"]
-    flags = search.make_context("search", words, parent=search.context_class(command)).params
+    parent = search.context_class(command, **command.context_settings)
+    flags = search.make_context("search", words, parent=parent).params
     return Search(
-        settings=read_flags({**flags, "scenario": "search"}),
+        settings=read_flags({k: v for k, v in flags.items() if v != ()} | {"scenario": "search"}),
         kafka=flags["kafka"] or ClusterSpec().kafka,
         seed=7,
     )

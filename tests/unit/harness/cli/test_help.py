@@ -62,7 +62,10 @@ def test_every_switch_is_turned_on_by_its_name_alone(name):
     switches = [each for each in command.params if getattr(each, "is_flag", False)]
     for switch in switches:
         context = command.make_context(
-            name, [switch.opts[0]], parent=typer.Context(ROOT), resilient_parsing=True
+            name,
+            [switch.opts[0]],
+            parent=typer.Context(ROOT, **ROOT.context_settings),
+            resilient_parsing=True,
         )
 
         assert context.args == [], switch.name
