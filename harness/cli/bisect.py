@@ -5,15 +5,7 @@ from typing import Annotated
 import typer
 
 from harness.cli import console
-from harness.cli.options import (
-    DEFAULT_STORE,
-    Anomaly,
-    Json,
-    Master,
-    Resume,
-    RunFolder,
-    Store,
-)
+from harness.cli.options import DEFAULT_STORE, Anomaly, Json, Master, Resume, RunFolder, Store
 from harness.cli.run_flags import stored_experiment
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option

@@ -9,9 +9,7 @@ import typer
 from harness.cli import console
 from harness.cli.nightly import explicit_flags
 from harness.cli.session import end
-from harness.configuration.setting_text import (
-    BY_NAME,
-)
+from harness.configuration.setting_text import BY_NAME
 from harness.core.errors import UsageError
 from harness.core.settings.record import RunSettings
 

@@ -11,11 +11,7 @@ from typer.core import TyperCommand
 from harness.cli.help_text import HELP_ALL, write_help
 from harness.cli.scenario_file import is_scenario_file
 from harness.cli.single_values import OF_PROGRAM
-from harness.configuration.setting_text import (
-    BY_NAME,
-    several_values,
-    spelled,
-)
+from harness.configuration.setting_text import BY_NAME, several_values, spelled
 from harness.core.scenario import SCENARIOS
 from harness.core.settings.declaration import LIST_MARK
 from harness.parsers.spellings import matching_choice, parse_switch

@@ -6,18 +6,10 @@ from typing import Any
 
 from harness.cli.scenario_file import scenario_flags
 from harness.configuration.configure import configure
-from harness.configuration.setting_text import (
-    BY_NAME,
-    write_value,
-)
+from harness.configuration.setting_text import BY_NAME, write_value
 from harness.core.scenario import Scenario
 from harness.core.settings.declaration import CALLS, Setting
-from harness.core.settings.record import (
-    RunSettings,
-    settings,
-    settings_of,
-    workloads_by_setting,
-)
+from harness.core.settings.record import RunSettings, settings, settings_of, workloads_by_setting
 from harness.core.support.registry import registered_name
 from harness.core.workload import WORKLOADS
 

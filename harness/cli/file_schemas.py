@@ -15,9 +15,7 @@ from harness.cli.scenario_file import STEP_KEYS
 from harness.cli.single_values import COMMANDS
 from harness.cli.sources import all_settings
 from harness.configuration.field_values import choices_of
-from harness.configuration.setting_text import (
-    BY_NAME,
-)
+from harness.configuration.setting_text import BY_NAME
 from harness.configuration.upgrade import RENAMED
 from harness.core.app.case import CASES
 from harness.core.clients.adapters import ADAPTERS

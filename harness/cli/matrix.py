@@ -9,14 +9,7 @@ import typer
 
 from harness.cli import console
 from harness.cli.client_table import DEFAULT_RUNS, print_table, run_table
-from harness.cli.options import (
-    DEFAULT_STORE,
-    Json,
-    Keep,
-    Master,
-    Resume,
-    Store,
-)
+from harness.cli.options import DEFAULT_STORE, Json, Keep, Master, Resume, Store
 from harness.cli.run_flags import experiments
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option, parameter

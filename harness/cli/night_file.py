@@ -12,20 +12,11 @@ from harness.campaigns.nightly.user_matrix import Choice, NightMatrix, Written
 from harness.cli.file_kinds import reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import as_given, is_text_setting, setting_for
-from harness.cli.single_values import (
-    COMMANDS,
-    QUOTE_RECORD,
-    are_templates,
-    cannot_be_commands,
-)
+from harness.cli.single_values import COMMANDS, QUOTE_RECORD, are_templates, cannot_be_commands
 from harness.configuration.configure import configure
 from harness.configuration.gaps import gap_lines
 from harness.configuration.secret_flags import hidden
-from harness.configuration.setting_text import (
-    BY_NAME,
-    read_flags,
-    spelled,
-)
+from harness.configuration.setting_text import BY_NAME, read_flags, spelled
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.upgrade import setting_name
 from harness.configuration.versions import reject_misspelt_versions

@@ -22,9 +22,7 @@ from harness.cli.options import (
 from harness.cli.run_flags import experiments
 from harness.cli.session import campaign_session, end
 from harness.cli.settings import option
-from harness.configuration.setting_text import (
-    read_flags,
-)
+from harness.configuration.setting_text import read_flags
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.settings.record import RunSettings
 from harness.journals.run_dir import SCHEMA

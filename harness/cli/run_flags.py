@@ -13,15 +13,16 @@ from harness.cli.options import Seed, new_seed
 from harness.cli.settings import option, parameter
 from harness.cli.sources import STEPS, scenario_argument
 from harness.configuration.configure import configure
-from harness.configuration.descriptions import parse_steps, read_plan
+from harness.configuration.descriptions import read_plan
 from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
+from harness.configuration.setting_fields import read_fields
 from harness.configuration.setting_text import BY_FIELD, BY_NAME, read_flags
 from harness.configuration.stored_run import CONSENT_FIELDS, repeated
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
 from harness.core.secrets.commands import placeholders_in, require_passwords
-from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings, settings
+from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.plan import PLAN
 from harness.journals.run_dir import RunDir
@@ -116,10 +117,9 @@ def experiment(command: _Command) -> _Command:
 def _with_plan(path: Path, given: RunSettings, seed: int | None) -> tuple[RunSettings, int]:
     """Add a plan's steps, and its other values where the user has given none."""
     plan = read_plan(path)
-    of_plan = settings(
-        scenario=plan.scenario, duration_s=float(plan.duration_s), max_at_once=plan.max_at_once,
-        steps=parse_steps(plan.steps),
-    )  # fmt: skip
+    of_plan = read_fields(
+        plan.scenario, duration_s=plan.duration_s, max_at_once=plan.max_at_once, steps=plan.steps
+    )
     return of_plan | given, plan.seed if seed is None else seed
 
 
@@ -209,7 +209,9 @@ def _with_flags(
 
     @functools.wraps(command)
     def with_flags(**values: Any) -> None:  # noqa: ANN401 (any flag's value)
-        call({name: hidden(name, values.pop(name)) for name in flags}, **values)
+        given = {name: hidden(name, values.pop(name)) for name in flags}
+        # A repeatable flag that was not passed may have an empty sequence.
+        call({name: None if each in ([], ()) else each for name, each in given.items()}, **values)
 
     kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
     parameters = [

@@ -21,18 +21,15 @@ from harness.configuration.descriptions import (
 )
 from harness.configuration.field_values import field_values
 from harness.configuration.secret_flags import hidden
-from harness.configuration.setting_text import (
-    write_flags,
-)
+from harness.configuration.setting_text import write_flags
 from harness.configuration.upgrade import setting_name
 from harness.configuration.yaml_file import Mistake, Place, as_pairs, nearest, read_yaml, reject
+from harness.core.deployment.spec import KUBERNETES_FIELDS
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe
 from harness.core.scenario import Scenario, Step
-from harness.core.settings.record import (
-    SCHEDULE_FIELDS,
-    settings_of,
-)
+from harness.core.settings.record import SCHEDULE_FIELDS, settings_of
+from harness.core.version import numbers
 from harness.parsers.duration import parse_duration_s
 
 FILL_IN = "FILL_IN"
@@ -62,8 +59,10 @@ _REQUIRED = ("fault", "target", "hold")
 
 def scenario_flags(scenario: Scenario) -> dict[str, Any]:
     """Return a scenario's settings as a scenario file has them, without its schedule."""
-    flags = write_flags(settings_of(scenario).without(*SCHEDULE_FIELDS, "steps"))
-    return {name.replace("_", "-"): value for name, value in flags.items()}
+    settings, cluster = settings_of(scenario).without(*SCHEDULE_FIELDS, "steps"), scenario.cluster
+    unused = () if cluster.kubernetes else KUBERNETES_FIELDS
+    flags = write_flags(settings.without(*unused, *([] if numbers(cluster.kafka) else ["kafka"])))
+    return {name.replace("_", "-"): value for name, value in flags.items() if value != []}
 
 
 def scenario_text(scenario: Scenario, seed: int) -> str:
@@ -74,7 +73,8 @@ def scenario_text(scenario: Scenario, seed: int) -> str:
     import yaml
 
     document = {**scenario_flags(scenario), "seed": seed}
-    document[_STEPS] = [_step_document(step) for step in scenario.schedule.steps(seed, math.inf)]
+    steps = [_step_document(step) for step in scenario.schedule.steps(seed, math.inf)]
+    document |= {_STEPS: steps} if steps else {"faults": "none"}
     text: str = yaml.safe_dump(document, sort_keys=False, allow_unicode=True, width=100)
     return text
 

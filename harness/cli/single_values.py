@@ -5,9 +5,7 @@ import shlex
 from collections.abc import Iterable, Sequence
 
 from harness.app_records.templates import has_id
-from harness.configuration.setting_text import (
-    several_values,
-)
+from harness.configuration.setting_text import several_values
 from harness.core.errors import UsageError
 
 COMMANDS = ("app", "app_feed", "app_dump", "app_setup", "client_cmd", "on_finish")

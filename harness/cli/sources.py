@@ -16,11 +16,7 @@ from harness.cli.commands import Command
 from harness.cli.file_kinds import kind_of_file, reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import as_given
-from harness.configuration.setting_text import (
-    BY_FIELD,
-    BY_NAME,
-    read_value,
-)
+from harness.configuration.setting_text import BY_FIELD, BY_NAME, read_value
 from harness.configuration.upgrade import setting_name
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError

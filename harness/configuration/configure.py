@@ -78,7 +78,7 @@ def configure(settings: RunSettings) -> Scenario:
 def build_scenario(settings: RunSettings) -> Scenario:
     """As `configure`, but without trying the templates of a program's records."""
     settings = with_producer_keys(_without_none(with_implied(settings)))
-    name = settings.scenario or DEFAULT_SCENARIO
+    name = DEFAULT_SCENARIO if settings.scenario is None else settings.scenario
     scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
     cluster, compose_file = choose_cluster(scenario.cluster, settings.cluster)
     of_brokers = broker_statements(settings.get("config") or (), compose_file)

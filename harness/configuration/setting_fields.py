@@ -15,6 +15,7 @@ from harness.core.errors import UsageError
 from harness.core.schedule import Mix
 from harness.core.settings.declaration import CALLS
 from harness.core.settings.record import (
+    SECTIONS,
     RunSettings,
     Section,
     section_of,
@@ -76,11 +77,14 @@ def _pairs(name: str, given: Any) -> tuple[tuple[str, str], ...]:  # noqa: ANN40
 def read_document(document: Mapping[str, Any]) -> RunSettings:
     """Return the record whose `document` this is. Raises UsageError if it is damaged."""
     try:
-        values = {name: document[name] for name in document if name not in ("format", "faults")}
-        workload = {**values.pop("workload"), **values.pop("program")}
-        kind: Any = WORKLOADS[values["workload_name"]]
+        workload = {**document["workload"], **document["program"]}
+        kind: Any = WORKLOADS[document["workload_name"]]
         # A field that is newer than the run has its default, whatever a scenario chooses today.
         defaults = {each.name: each.default for each in fields(kind) if each.default is not MISSING}
-        return read_fields(**values, **document["faults"], workload=defaults | workload)
-    except (KeyError, TypeError, ValueError) as error:
+        others = {name: document[name] for name in document.keys() - {"format", *SECTIONS}}
+        return read_fields(
+            cluster=document["cluster"], contract=document["contract"],
+            workload=defaults | workload, **document["faults"], **others,
+        )  # fmt: skip
+    except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise UsageError(f"The stored settings of the run are damaged: {error!r}.") from error

@@ -16,7 +16,7 @@ from harness.core.errors import UsageError
 from harness.core.fault import brief
 from harness.core.scenario import step_json
 from harness.core.settings.declaration import CALLS, Setting
-from harness.core.settings.record import RUN_TOPIC, RunSettings, all_settings, settings
+from harness.core.settings.record import RUN_TOPIC, RunSettings, all_settings, by_field, settings
 from harness.core.workload import WORKLOADS
 from harness.parsers.client_overrides import parse_overrides
 from harness.parsers.duration import parse_duration_s, parse_range_s
@@ -24,7 +24,7 @@ from harness.parsers.spellings import matching_choice, registered_spelling
 from harness.parsers.topic_config import parse_topic_config
 
 BY_NAME: Mapping[str, Setting] = {setting.name: setting for setting in all_settings()}
-BY_FIELD: Mapping[str, Setting] = {setting.field: setting for setting in all_settings()}
+BY_FIELD: Mapping[str, Setting] = by_field()
 
 _KAFKA_KEYS: Mapping[str, Callable[[Any], object]] = {
     "producer_config": lambda pairs: with_producer_keys(settings(producer_config=pairs)),
@@ -39,8 +39,7 @@ def read_flags(flags: Mapping[str, Any]) -> RunSettings:
     values = {
         setting.field: read_value(setting, flags[name])
         for name, setting in BY_NAME.items()
-        # The parser gives an empty sequence for a repeatable flag that was not passed.
-        if flags.get(name) is not None and (flags[name] or not setting.is_repeatable)
+        if flags.get(name) is not None
     }
     steps = parse_steps(flags.get("steps"))
     return settings(scenario=flags.get("scenario") or None, steps=steps, **values)
@@ -118,9 +117,9 @@ def write_value(setting: Setting, value: Any) -> Any:  # noqa: ANN401 (any field
             return f"{value}ms" if setting.field.endswith("_ms") else f"{value:.15g}s"
         case "durations":
             return "{:.15g}s-{:.15g}s".format(*value)
-        case "pairs" if value:
+        case "pairs":
             return [f"{key}={text}" for key, text in value]
-        case "files" | "names" if value:
+        case "files" | "names":
             return [value] if isinstance(value, str) else list(value)
         case "list" if value:
             return ",".join(value)

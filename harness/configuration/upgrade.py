@@ -96,22 +96,24 @@ def upgrade_campaign(stored: Mapping[str, Any]) -> Json:
 
 
 def _campaign(stored: Json) -> Json:
+    """A file did not name its kind of campaign, but each kind had a key of its own."""
     if "draws" in stored:
         # A search stored each value as Python prints it.
         stored["flags"] = {
             name: ast.literal_eval(text) if _is_list(name, text) else text
             for name, text in stored["flags"].items()
+            if text not in ("[]", "()")
         }
     stored = _without_passwords(stored)
-    if "duration_s" in stored:
+    if "duration_s" in stored:  # a night without a file
         flags = {name: stored.pop(name, None) for name in _OF_NIGHT}
         seconds = stored.pop("duration_s")
         stored["flags"] = {**flags, "duration": seconds and f"{seconds:.15g}s"}
     if "flags" in stored:
         stored["flags"] = _flags(stored["flags"])
-    if "plans" in stored:
+    if "plans" in stored:  # a client table
         stored["plans"] = {name: _flags(flags) for name, flags in stored["plans"].items()}
-    if night := stored.get("matrix"):
+    if night := stored.get("matrix"):  # a night file
         stored["matrix"] = {
             "below": _flags(night["below"]),
             "files": {name: _flags(flags) for name, flags in night["files"].items()},
@@ -119,7 +121,7 @@ def _campaign(stored: Json) -> Json:
             "choices": [[setting_name(name), values] for name, values in night["choices"]],
             "exclude": [_renamed(entry) for entry in night["exclude"]],
         }
-    if "damage" in stored:
+    if "damage" in stored:  # a contract matrix
         stored |= {
             "cluster": _cluster(stored["cluster"]),
             "workload": _workload(stored["workload"]),

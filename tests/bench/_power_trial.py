@@ -37,10 +37,7 @@ from harness.provision.client_packages import ensure_client
 from harness.provision.derived_images import ensure_cluster_image
 from harness.provision.images import ensure_agent_image, ensure_broker_image
 from tests.bench._bugs import Bug, Side, counted
-from tests.bench._power_figures import (
-    Trial,
-    is_same,
-)
+from tests.bench._power_figures import Trial, is_same
 from tests.bench._power_replay import new_anomalies, write_unpatched_settings
 from tests.patches.build import build_patch
 from tests.patches.edits import read_edits

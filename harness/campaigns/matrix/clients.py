@@ -29,9 +29,7 @@ from harness.campaigns.shared.pages import render
 from harness.campaigns.shared.resume import on_default_kafka, plain
 from harness.campaigns.shared.scenario_result import scenario_cell, tally_of
 from harness.configuration.configure import MakeScenario
-from harness.configuration.setting_text import (
-    write_flags,
-)
+from harness.configuration.setting_text import write_flags
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.clients.library import INSTALLED, ClientLibrary
 from harness.core.errors import UsageError

@@ -21,9 +21,7 @@ from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.pages import MARKS, render, tally
 from harness.campaigns.shared.scenario_result import HEADLINES, ScenarioResult, scenario_cell
 from harness.configuration.configure import MakeScenario
-from harness.configuration.setting_text import (
-    write_flags,
-)
+from harness.configuration.setting_text import write_flags
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario

@@ -19,11 +19,7 @@ from faults.scheduling.targets import (
 from harness.core.contract import Contract
 from harness.core.fault import Fault, Target
 from harness.core.scenario import Step
-from harness.core.settings.record import (
-    RUN_TOPIC,
-    RunSettings,
-    settings,
-)
+from harness.core.settings.record import RUN_TOPIC, RunSettings, settings
 
 OUTAGE_S = 60.0
 """How long all brokers are down in the recovery plan."""

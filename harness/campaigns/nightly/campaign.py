@@ -45,9 +45,7 @@ from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.time_spent import TimeSpent
 from harness.configuration.cluster_choice import choose_cluster
 from harness.configuration.configure import DEFAULT_SCENARIO, MakeScenario, configure
-from harness.configuration.setting_text import (
-    write_flags,
-)
+from harness.configuration.setting_text import write_flags
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.settings.record import RunSettings
 from harness.core.support.progress import Say

@@ -20,11 +20,7 @@ from harness.campaigns.shared.resume import plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.configure import MakeScenario, configure
-from harness.configuration.setting_text import (
-    BY_FIELD,
-    read_flags,
-    write_flags,
-)
+from harness.configuration.setting_text import BY_FIELD, read_flags, write_flags
 from harness.core.builds.patch import read_patch
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -36,7 +32,9 @@ from harness.run.nemesis import plan
 Written = Mapping[str, Any]
 """Values by flag name, as the night file has them. They name runs in titles and in nights.jsonl."""
 
-_OF_CLUSTER = [each.name for each in settings_in(ClusterSpec).values()]
+_NOT_OF_CONTROL = ("coverage", "port", "compose_egress")
+_OF_CLUSTER = [s.name for s in settings_in(ClusterSpec).values() if s.field not in _NOT_OF_CONTROL]
+"""Each combination of these gets a control. The others do not change how Kafka behaves."""
 _LOOK_BACK_NIGHTS = 30
 _MAX_LEAD_ROUNDS = 2.0
 
@@ -146,6 +144,9 @@ class NightMatrix:
                 written = {name: value for name, value in written.items() if name not in ignored}
             # The file names the scenario that it is based on.
             settings = of_file | settings.without("scenario")
+        # An empty list of properties or names only takes those of the scenario file away.
+        lists = (each.field for each in BY_FIELD.values() if each.is_repeatable)
+        settings = settings.without(*(name for name in lists if settings.get(name) == ()))
         weight = prod(choice.weight for choice in choices)
         return Choice(written=written, settings=self.below | settings, weight=weight)
 
@@ -194,9 +195,8 @@ class NightMatrix:
         for cluster in dict.fromkeys(clusters):
             example = combinations[clusters.index(cluster)]
             # Its contract and faults are fixed.
-            control = replace(
-                example.settings.only("client", "skip"), cluster=example.settings.cluster
-            )
+            cluster_settings = example.settings.without(*_NOT_OF_CONTROL).cluster
+            control = replace(example.settings.only("client", "skip"), cluster=cluster_settings)
             control = control.replace(scenario=CONTROL, acks="1", min_isr=2)
             recorded = {name: v for name, v in example.written.items() if name in _OF_CLUSTER}
             seed = shard.next_seed(random)

@@ -38,6 +38,7 @@ from harness.campaigns.shared.repetitions import (
 from harness.campaigns.shared.resume import plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
+from harness.configuration.client_settings import with_producer_keys
 from harness.configuration.configure import MakeScenario, configure
 from harness.configuration.consent import needing_consent
 from harness.configuration.descriptions import parse_fault
@@ -181,8 +182,10 @@ class Search:
             if int(result.settings["number"]) <= number - 2 * self.jobs and not result.stopped
         }
         impossible = {each.name for each in skipped_faults(self.results) if each.never_injected}
+        # A key of --producer-config fixes its setting too.
+        fixed = with_producer_keys(self.settings | self.stated)
         space = SearchSpace(
-            make=self.make, settings=without_faults(self.settings | self.stated, impossible),
+            make=self.make, settings=without_faults(fixed, impossible),
             kafka=self.kafka, seed=self.seed, shard=self.shard, draws=self.draws,
             swarms=self.swarms, workloads=self.workloads, failed_checks=self.failed_checks,
             jobs=self.jobs, impossible=impossible, earlier=self.earlier,

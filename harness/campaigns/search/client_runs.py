@@ -29,12 +29,7 @@ from harness.configuration.configure import MakeScenario
 from harness.core.fault import Fault, Target
 from harness.core.pattern import Alone, Pattern
 from harness.core.scenario import Scenario
-from harness.core.settings.record import (
-    RUN_TOPIC,
-    RunSettings,
-    all_settings,
-    settings,
-)
+from harness.core.settings.record import RUN_TOPIC, RunSettings, all_settings, settings
 from harness.core.support.rotation import cycled
 
 CLIENT_WORKLOADS = ("send_poll", "consumer_group", "transactional")

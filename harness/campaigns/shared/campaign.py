@@ -18,11 +18,7 @@ from typing import Any, Generic, Protocol, TypeVar
 from harness.campaigns.shared.budget import Budget
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.jobs import Jobs
-from harness.campaigns.shared.resume import (
-    NothingToResume,
-    Settings,
-    has_settings,
-)
+from harness.campaigns.shared.resume import NothingToResume, Settings, has_settings
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.campaigns.shared.verification_queue import Interpret, VerificationQueue
 from harness.cluster.docker import cleanup

@@ -3,7 +3,8 @@
 import dataclasses
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, Literal, get_args, get_origin, get_type_hints
+from types import UnionType
+from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 Syntax = Literal[
     "text", "duration", "durations", "pairs", "names", "files", "list", "faults", "targets",
@@ -65,6 +66,10 @@ class Setting:
         """The field's type without `| None`."""
         return _type_of(self.owner, self.field)
 
+    def accepts(self, value: object) -> bool:
+        """Return whether a value has the field's type, without looking into a tuple."""
+        return isinstance(value, _classes_of(_hints(self.owner)[self.field]))
+
     @property
     def is_repeatable(self) -> bool:
         return self.syntax in ("pairs", "files", "names")
@@ -99,3 +104,12 @@ def _type_of(kind: type, field: str) -> Any:  # noqa: ANN401 (a type)
     hint = _hints(kind)[field]
     types = [each for each in get_args(hint) if each is not type(None)]
     return types[0] if types and get_origin(hint) not in (Literal, tuple) else hint
+
+
+@cache
+def _classes_of(hint: Any) -> tuple[type, ...]:  # noqa: ANN401 (a type)
+    if get_origin(hint) in (Union, UnionType):
+        return tuple(kind for each in get_args(hint) for kind in _classes_of(each))
+    if get_origin(hint) is Literal:
+        return (str,)
+    return (int, float) if hint is float else (get_origin(hint) or hint,)

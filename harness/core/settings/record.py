@@ -107,9 +107,14 @@ class RunSettings:
         return {name: value for name in _sections() if (value := self.get(name)) is not None}
 
     def replace(self, **values: Any) -> "RunSettings":  # noqa: ANN401 (any field's value)
-        """Return the record with other values, whatever their sections. None takes one away."""
+        """Return the record with other values, whatever their sections. None takes one away.
+
+        Raises TypeError for a value of another type than its field's, such as a flag's text.
+        """
         changes: dict[str, Any] = {}
         for name, value in values.items():
+            if value is not None and name in by_field() and not by_field()[name].accepts(value):
+                raise TypeError(f"The setting {name} cannot be {value!r}.")
             if section := section_of(name):
                 changes[section] = changes.get(section, getattr(self, section)) | {name: value}
             else:
@@ -211,6 +216,11 @@ def all_settings() -> dict[Setting, str]:
                 raise ValueError(f"{each.flag} of {users[0]} conflicts with {other.flag}.")
         sections[each] = "program" if users == [APP_WORKLOAD] else "workload"
     return sections
+
+
+@cache
+def by_field() -> dict[str, Setting]:
+    return {each.field: each for each in all_settings()}
 
 
 @cache

@@ -24,13 +24,7 @@ from harness.campaigns.shared.campaign import (
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.verification_queue import VerificationQueue, _verify_in_worker
 from harness.cluster.docker import cleanup
-from harness.core.errors import (
-    ClusterBroken,
-    EnvironmentBroken,
-    HealFailed,
-    SparkEnded,
-    UsageError,
-)
+from harness.core.errors import ClusterBroken, EnvironmentBroken, HealFailed, SparkEnded, UsageError
 from harness.host.owner import owner as own_identity
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner

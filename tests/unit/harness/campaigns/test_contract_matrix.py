@@ -8,12 +8,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from harness.campaigns.matrix.contracts import (
-    ContractMatrix,
-    cell_settings,
-    combine,
-    run_contracts,
-)
+from harness.campaigns.matrix.contracts import ContractMatrix, cell_settings, combine, run_contracts
 from harness.campaigns.shared.campaign import RunFailure, Session
 from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult, scenario_cell
 from harness.cli.main import app

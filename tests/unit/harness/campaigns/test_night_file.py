@@ -281,6 +281,23 @@ def test_an_error_in_a_nights_scenario_file_has_its_position(
     assert "mine.yaml:2:1" in str(raised.value)
 
 
+def test_an_empty_list_takes_the_values_of_a_scenario_file_away(read, tmp_path):
+    (tmp_path / "mine.yaml").write_text("producer-config: {linger.ms: 77}")
+    scenario = f"scenario: {tmp_path / 'mine.yaml'}\n"
+
+    for line, lingers in (("", {77}), ("[]", {5}), ("[[], [linger.ms=9]]", {5, 9})):
+        night = read(scenario + f"producer-config: {line}" * bool(line))
+        for each in (night, NightMatrix.read(night.asked()["matrix"], seed=7)):
+            assert {c.run.contract.linger_ms for c in islice(each.cells(), 1, 5)} == lingers
+
+
+def test_coverage_and_ports_need_no_controls_of_their_own(read):
+    control, *others = islice(read("coverage: [on, off]\nport: [0, 19092]").cells(), 5)
+
+    assert not control.run.cluster.coverage
+    assert CONTROL not in {cell.settings["scenario"] for cell in others}
+
+
 def test_one_seed_gives_one_night(read: Callable[..., NightMatrix]) -> None:
     assert drawn(read(), 20) == drawn(read(), 20)
     assert drawn(read(), 20) != drawn(read(seed=8), 20)

@@ -138,6 +138,12 @@ def test_most_runs_delay_threads_in_the_area_of_their_workload():
     assert (len(areas), set(areas)) == (6, {"share_coordinator", "all"})
 
 
+def test_a_setting_that_producer_config_states_is_not_sampled():
+    runs = scenarios(search(producer_config=["linger.ms=7"]), 2)
+
+    assert {run.contract.linger_ms for run in runs} == {7}
+
+
 def test_the_users_faults_are_kept_and_nothing_is_added():
     for scenario in scenarios(search(faults="gc_pause"), 3):
         assert names(scheduled_faults(scenario.schedule)) == {"gc_pause"}
@@ -514,7 +520,7 @@ def test_unclean_election_is_on_in_one_of_six_runs_unless_the_user_sets_it():
 
 @pytest.mark.parametrize("count", [2, 5, 6])
 def test_every_workload_of_a_rotation_gets_its_turn_of_unclean_election(count):
-    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads=range(count))
+    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads="abcdef"[:count])
 
     numbers = [index for index in range(100) if turn_of(space, index).has_unclean_election]
 
@@ -524,7 +530,7 @@ def test_every_workload_of_a_rotation_gets_its_turn_of_unclean_election(count):
 
 @pytest.mark.parametrize("count", [1, 2, 5, 6])
 def test_every_workload_of_a_rotation_has_every_turn_with_and_without_bursts(count):
-    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads=range(count))
+    space = SearchSpace(settings=RunSettings(), kafka="4.4.0", seed=7, workloads="abcdef"[:count])
 
     turns = [turn_of(space, index) for index in range(60 * count)]
 

@@ -129,6 +129,12 @@ def test_a_record_rejects_a_name_that_is_no_setting():
         settings(rate=300)
 
 
+@pytest.mark.parametrize("text", [{"duration_s": "30s"}, {"faults": "gc_pause"}, {"tiered": "on"}])
+def test_a_record_rejects_the_text_of_a_flag(text):
+    with pytest.raises(TypeError, match="cannot be"):
+        settings(**text)
+
+
 @pytest.mark.parametrize(
     ("field", "name", "other"),
     [

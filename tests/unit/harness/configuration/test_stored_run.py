@@ -233,3 +233,36 @@ def test_a_missing_plan_is_sampled_again_with_a_warning(tmp_path, caplog):
 
     assert repeated(run_dir) == (scenario, SEED)
     assert "the steps are sampled again" in caplog.text
+
+
+@pytest.mark.parametrize("damage", [{"cluster": 5}, {"workload_name": None}, {"faults": [1]}])
+def test_damaged_settings_are_a_usage_error(damage, tmp_path):
+    run_dir = stored(scenario_of({}), tmp_path)
+    run_dir.update(settings=run_dir.meta()["settings"] | damage)
+
+    with pytest.raises(UsageError, match="are damaged"):
+        repeated(run_dir)
+
+
+@pytest.mark.parametrize(
+    "flags", [{"faults": "none"}, {"bootstrap": "localhost:1", "faults": "none"}]
+)
+def test_the_scenario_file_of_a_run_has_only_what_applies_and_can_be_read(flags, invoke, tmp_path):
+    text = _whole_scenario(stored(scenario_of(flags), tmp_path))
+    (tmp_path / "report.yaml").write_text(text)
+
+    code, out, err = invoke("plan", "report.yaml", "--json")
+
+    assert code == 0, err
+    assert json.loads(out)["steps"] == []
+    assert not any(word in text for word in ("agent-namespace", "unknown", "[]"))
+
+
+def test_a_plan_has_the_limits_of_the_flags(invoke, tmp_path):
+    document = json.loads(plan_json(scenario_of({}), SEED)) | {"max_at_once": 10**12}
+    (tmp_path / "plan.json").write_text(json.dumps(document))
+
+    code, _, err = invoke("plan", "--plan", "plan.json")
+
+    assert code == 2
+    assert "the limit is 1,000" in err
