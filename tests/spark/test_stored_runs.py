@@ -141,9 +141,11 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
         ("INVALID", {"duplicate": 2, "nonmonotonic-poll": 2}),
         ("INVALID", {"app-missing": 21}),
     ]
+    # No event excuses these for a consumer that checks leader epochs, so they have no windows.
+    unexcused = {".checked_shares.nonmonotonic-poll", ".checked_shares.poll-skip"}
     for old, new in zip(stored, verdicts, strict=True):
         # A checker that one run of a job needs is not skipped for the other.
-        assert {key for key in _keys(old) if ".skipped." not in key} <= _keys(new)
+        assert {key for key in _keys(old) if ".skipped." not in key} - unexcused <= _keys(new)
         assert set(old["fingerprints"]) == set(new["fingerprints"])
     console = " ".join(CliRunner().invoke(app, ["report", str(folders[0])]).output.split())
     assert "Case kill-before-produce failed: 11 inputs lost" in console
