@@ -89,6 +89,8 @@ def test_leases_heal_the_faults_of_a_killed_harness_and_its_history_is_verified(
             network = f"--net=/proc/{broker.attrs['State']['Pid']}/ns/net"
             rules = b"".join(agent.stream(["nsenter", network, "iptables-save"]))
             assert b"KC-" not in rules, rules
+    # `clean` takes a run with a connection to its agent for a live one.
+    agent.close()
     wait_until(
         lambda: not any(Path(f"/proc/{pid}").exists() for pid in clients),
         timeout_s=180,

@@ -34,7 +34,6 @@ def mine():
 """
 
 LOOK_UP = """
-from harness.configuration.setting_text import read_flags, write_flags
 from harness.core.fault import FAULTS
 from harness.lab.claim import find_claim
 
@@ -44,8 +43,9 @@ print(json.dumps([FAULTS["reassign"].__module__, find_claim("70")[0]]))
 SEARCH = """
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.swarm import checks_of_swarm
-from tests.scenarios import scenario_of
+from harness.configuration.setting_text import read_flags
 from harness.core.schedule import scheduled_faults
+from tests.scenarios import scenario_of
 
 flags = {"scenario": "search"}
 checks = checks_of_swarm(scenario_of(flags))

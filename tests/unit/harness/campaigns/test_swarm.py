@@ -11,6 +11,7 @@ import pytest
 
 from faults.gc_pause import GcPause
 from faults.operations.log_dir_move import LogDirMove
+from faults.partition import Partition
 from faults.scheduling.targets import Receivers
 from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
@@ -327,17 +328,20 @@ def test_the_openings_do_not_provoke_a_known_defect(builtin):
 
 @pytest.mark.nightly
 def test_no_family_is_starved_by_those_with_more_steps():
+    def members(faults):
+        # Of the partitions, only the bridge is in one of these families.
+        return names(
+            each for each in faults if not isinstance(each, Partition) or each.shape == "bridge"
+        )
+
     plans = [
-        names(step.fault for step in plan(c.run.scenario, c.seed))
-        for c in islice(search().cells(), OPENING_RUNS, OPENING_RUNS + 30)
+        members(step.fault for step in plan(c.run.scenario, c.seed))
+        for c in islice(search().cells(), OPENING_RUNS, OPENING_RUNS + 60)
     ]
 
-    runs = [
-        sum(not planned.isdisjoint(names(family) - {"partition"}) for planned in plans)
-        for family in FAMILIES[1:]
-    ]
+    runs = [sum(bool(planned & members(family)) for planned in plans) for family in FAMILIES[1:]]
 
-    assert 3 <= min(runs) <= max(runs) <= 11
+    assert 6 <= min(runs) <= max(runs) <= 22
 
 
 def test_a_sampled_contract_tolerates_one_outage():
