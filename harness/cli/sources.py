@@ -16,12 +16,11 @@ from harness.cli.commands import Command
 from harness.cli.file_kinds import kind_of_file, reject_other_kind
 from harness.cli.scenario_file import is_scenario_file, read_scenario_file
 from harness.cli.settings import as_given
-from harness.configuration.setting_text import BY_FIELD, BY_NAME, read_value
+from harness.configuration.setting_text import BY_NAME, SCHEDULE_NAMES, read_value
 from harness.configuration.upgrade import setting_name
 from harness.configuration.yaml_file import nearest
 from harness.core.errors import UsageError
 from harness.core.scenario import SCENARIOS
-from harness.core.settings.record import SCHEDULE_FIELDS
 from harness.core.support.input_limits import read_limited
 from harness.core.support.user_text import text_of
 from harness.parsers.spellings import registered_spelling
@@ -93,8 +92,7 @@ def scenario_argument(context: typer.Context, value: str | None) -> str | None:
     defaults = dict(context.default_map or {})
     if file.steps is not None:
         # Steps replace the generated schedule that pyproject.toml configures.
-        replaced = {BY_FIELD[field].name for field in SCHEDULE_FIELDS}
-        defaults = {name: value for name, value in defaults.items() if name not in replaced}
+        defaults = {name: value for name, value in defaults.items() if name not in SCHEDULE_NAMES}
     context.default_map = {**defaults, **settings}
     name = context.default_map.get("scenario")
     return None if name == value else name

@@ -16,7 +16,14 @@ from harness.core.errors import UsageError
 from harness.core.fault import brief
 from harness.core.scenario import step_json
 from harness.core.settings.declaration import CALLS, Setting
-from harness.core.settings.record import RUN_TOPIC, RunSettings, all_settings, by_field, settings
+from harness.core.settings.record import (
+    RUN_TOPIC,
+    SCHEDULE_FIELDS,
+    RunSettings,
+    all_settings,
+    by_field,
+    settings,
+)
 from harness.core.workload import WORKLOADS
 from harness.parsers.client_overrides import parse_overrides
 from harness.parsers.duration import parse_duration_s, parse_range_s
@@ -25,6 +32,7 @@ from harness.parsers.topic_config import parse_topic_config
 
 BY_NAME: Mapping[str, Setting] = {setting.name: setting for setting in all_settings()}
 BY_FIELD: Mapping[str, Setting] = by_field()
+SCHEDULE_NAMES = frozenset(BY_FIELD[field].name for field in SCHEDULE_FIELDS)
 
 _KAFKA_KEYS: Mapping[str, Callable[[Any], object]] = {
     "producer_config": lambda pairs: with_producer_keys(settings(producer_config=pairs)),

@@ -27,6 +27,10 @@ CONSENT_FIELDS = ("kube_context", "allow_other_topics")
 def stored_settings(run_dir: RunDir) -> RunSettings:
     """Return the settings of a stored run. Raises UsageError for the run of a claim."""
     run, _ = salvage_info(run_dir.meta())
+    return _settings_in(run, run_dir)
+
+
+def _settings_in(run: RunInfo, run_dir: RunDir) -> RunSettings:
     if run.claim is not None:
         raise UsageError(f"{run_dir.path} is the run of a claim: repeat it with `{run.command}`.")
     if not run.scenario or run.seed is None or run.settings is None:
@@ -43,7 +47,8 @@ def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenari
     The scenario has the steps of the run's plan. Of the `given` settings, `app_cases` replaces
     these, and `skip` adds to the run's. `CONSENT_FIELDS` are never taken from the folder.
     """
-    settings, (run, _) = stored_settings(run_dir), salvage_info(run_dir.meta())
+    run, _ = salvage_info(run_dir.meta())
+    settings = _settings_in(run, run_dir)
     assert run.seed is not None  # noqa: S101 (checked with the settings)
     given = given or RunSettings()
     settings = settings.without(*CONSENT_FIELDS)

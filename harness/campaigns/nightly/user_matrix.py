@@ -20,7 +20,7 @@ from harness.campaigns.shared.resume import plain
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.configure import MakeScenario, configure
-from harness.configuration.setting_text import BY_FIELD, read_flags, write_flags
+from harness.configuration.setting_text import BY_FIELD, SCHEDULE_NAMES, read_flags, write_flags
 from harness.core.builds.patch import read_patch
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -140,8 +140,7 @@ class NightMatrix:
         if of_file := self.files.get(settings.scenario or ""):
             if of_file.steps is not None:
                 settings = settings.without(*SCHEDULE_FIELDS)
-                ignored = {BY_FIELD[name].name for name in SCHEDULE_FIELDS}
-                written = {name: value for name, value in written.items() if name not in ignored}
+                written = {name: v for name, v in written.items() if name not in SCHEDULE_NAMES}
             # The file names the scenario that it is based on.
             settings = of_file | settings.without("scenario")
         # An empty list of properties or names only takes those of the scenario file away.

@@ -20,7 +20,7 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
     TwoFollowers,
 )
-from harness.campaigns.search.sampled_settings import is_built_in
+from harness.campaigns.search.sampled_settings import is_built_in, workload_of
 from harness.campaigns.search.steering import Recipe
 from harness.campaigns.search.swarm import Swarm
 from harness.campaigns.search.turns import Turn
@@ -91,7 +91,7 @@ class ClientSwarm(Swarm):
 
 def is_of_client(turn: Turn) -> bool:
     """Return whether a run is reserved for the client library."""
-    is_suited = (turn.fixed.workload_name or "send_poll") in _MEMBERS
+    is_suited = workload_of(turn.fixed) in _MEMBERS
     has_turn = _TURNS[turn.index % len(_TURNS)] is not None
     return turn.fixed.has("client", "client_cmd") and is_suited and has_turn
 
@@ -102,7 +102,7 @@ def client_recipes(turn: Turn, *, stream: str) -> Iterator[Recipe]:
     The user's timing and targets take precedence.
     """
     fixed, index = turn.fixed, turn.index
-    workload = fixed.workload_name or "send_poll"
+    workload = workload_of(fixed)
     rate = Random(f"{stream}/{index}/rate").choice(_RATES)  # noqa: S311 (seeded, not a secret)
     targets = (AllBrokers(), TwoFollowers(RUN_TOPIC), _ROLES[workload], Receivers())
     plans: list[tuple[tuple[Fault, ...], RunSettings]] = [((), _OUTAGES.replace(targets=targets))]

@@ -7,6 +7,7 @@ from random import Random
 from harness.campaigns.search.borrowed_settings import borrowed_plan
 from harness.campaigns.search.client_runs import client_recipes, is_of_client
 from harness.campaigns.search.history import History
+from harness.campaigns.search.sampled_settings import workload_of
 from harness.campaigns.search.skipped_faults import fault_names
 from harness.campaigns.search.steering import APP, FULL_SPEED, OPENINGS, RECIPES, Recipe
 from harness.campaigns.search.turns import SearchSpace, Turn
@@ -64,7 +65,7 @@ def _repeated_plan(space: SearchSpace, history: History, turn: Turn) -> Recipe |
 
 def _openings(space: SearchSpace, history: History, turn: Turn) -> Iterator[tuple[str, Recipe]]:
     """Yield the openings that this search has not had, those that the store had least first."""
-    workload, own_unclean = turn.fixed.workload_name or "send_poll", turn.fixed.get(_UNCLEAN)
+    workload, own_unclean = workload_of(turn.fixed), turn.fixed.get(_UNCLEAN)
     recipes = {f"opening: {name} ({workload})": recipe for name, recipe in OPENINGS.items()}
     earlier = {key: space.earlier.get(key, 0) for key in recipes}
     # Tours need the invariants and their own timing. Several shards would make the same ones.

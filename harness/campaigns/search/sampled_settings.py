@@ -22,6 +22,8 @@ from harness.core.version import (
 )
 from harness.core.workload import WORKLOADS
 
+_DEFAULT_WORKLOAD = "send_poll"
+
 CLUSTER_SAMPLES = (
     Sample(
         "controllers",
@@ -101,9 +103,14 @@ RUN_SAMPLES = (
 """Sampled for each run. A workload's `search_samples` replace these by name, or add to them."""
 
 
+def workload_of(settings: RunSettings) -> str:
+    """Return the name of a run's workload, which is that of the scenario `search` by default."""
+    return settings.workload_name or _DEFAULT_WORKLOAD
+
+
 def run_samples(workload: str | None) -> list[Sample]:
     """Return the settings that are sampled for each run of a workload (default: send_poll)."""
-    declared = declared_samples(WORKLOADS[workload or "send_poll"])
+    declared = declared_samples(WORKLOADS[workload or _DEFAULT_WORKLOAD])
     by_name = {sample.name: sample for sample in (*RUN_SAMPLES, *declared)}
     return [sample for sample in by_name.values() if sample.values]
 

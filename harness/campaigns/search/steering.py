@@ -51,7 +51,7 @@ from faults.scheduling.targets import (
 )
 from faults.thread_delay import Area, ThreadDelay
 from harness.campaigns.search.app_swarm import AppSwarm
-from harness.campaigns.search.sampled_settings import FETCH_BYTES, OFFSETS_CODEC
+from harness.campaigns.search.sampled_settings import FETCH_BYTES, OFFSETS_CODEC, workload_of
 from harness.campaigns.search.swarm import DESTRUCTIVE, Swarm
 from harness.campaigns.search.tour import (
     DISKS_AND_OPERATIONS,
@@ -116,8 +116,7 @@ class Recipe:
             name in _KAFKA_PROPERTIES or fixed.get(name) in (None, value)
             for name, value in self.settings.given().items()
         )
-        workload = fixed.workload_name or "send_poll"
-        return is_open and (not self.workloads or workload in self.workloads)
+        return is_open and (not self.workloads or workload_of(fixed) in self.workloads)
 
     def added_to(self, fixed: RunSettings) -> RunSettings:
         """Return `fixed` with its settings. Of two values of a Kafka property, `fixed` wins."""
