@@ -27,7 +27,7 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock mutants lint images unit clients spark suites lane-spark lane-unit lane-clusters benches pages docs gallery doctor clean ready
+.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock definitions mutants lint images unit clients spark suites lane-spark lane-unit lane-clusters benches pages docs gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
@@ -88,11 +88,15 @@ random-histories: $(INSTALLED)
 	  tests/unit tests/clients tests/spark/test_run_reference.py tests/spark/test_op_reference.py \
 	  tests/spark/test_worse_runs.py
 
-mutants: $(INSTALLED)
+# Tests use no network, so Kafka's message definitions are downloaded first.
+definitions: $(INSTALLED)
+	@$(BIN)/python -c 'from harness.provision.message_definitions import codec; codec()'
+
+mutants: definitions
 	@echo "== mutation tests"
 	@$(BIN)/python -m tests.mutants
 
-unit: $(INSTALLED)
+unit: definitions
 	@echo "== unit tests"
 	@$(BIN)/pytest --quiet --numprocesses=$(UNIT_WORKERS) --dist=worksteal tests/unit
 

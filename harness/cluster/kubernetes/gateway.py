@@ -20,10 +20,10 @@ from typing import Any
 
 from harness.cluster.kubernetes.advertised import Readdresser
 from harness.cluster.kubernetes.api import Api, path_of, refusal
-from harness.cluster.protocol.broker_socket import verifying_context
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
 from harness.processes.child import ChildFailed, ChildProcess
+from harness.security.tls import verifying_context
 
 LOOPBACK = "127.0.0.1"
 _SIZE, _REQUEST = struct.Struct(">i"), struct.Struct(">hhi")

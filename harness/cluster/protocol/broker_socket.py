@@ -4,11 +4,8 @@ A client library chooses its own brokers and retries, which would hide who answe
 kafka-python only encodes and decodes the messages.
 """
 
-import secrets
 import socket
-import ssl
 import struct
-import tempfile
 from collections.abc import Mapping
 from typing import Any
 
@@ -19,7 +16,7 @@ from harness.cluster.protocol.kafka_messages import (
     response_class,
 )
 from harness.core.cluster import Address
-from harness.security.access import OBSERVER_CIPHERS
+from harness.security.tls import tls_context
 
 _CLIENT_ID = b"kafka-chaos"
 _CORRELATION_ID = 0x6B63
@@ -100,54 +97,3 @@ class BrokerSocket:
                 raise ConnectionResetError("The broker closed the connection.")
             parts += part
         return bytes(parts)
-
-
-def tls_context(security: Mapping[str, str]) -> ssl.SSLContext:
-    """Return a context with the client's certificate that does not verify the broker's.
-
-    That is enough for a probe. librdkafka verifies certificates as configured.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_ciphers(OBSERVER_CIPHERS)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    if key := security.get("ssl.key.pem"):
-        _load_identity(context, security["ssl.certificate.pem"], key)
-    return context
-
-
-def verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
-    """Return a context that verifies the broker's certificate as librdkafka would."""
-    context = tls_context(security)
-    if security.get("enable.ssl.certificate.verification") == "false":
-        return context
-    context.verify_mode = ssl.CERT_REQUIRED
-    context.check_hostname = security.get("ssl.endpoint.identification.algorithm") != "none"
-    if "ssl.ca.pem" in security:
-        context.load_verify_locations(cadata=security["ssl.ca.pem"])
-    elif security.get("ssl.ca.location", "probe") != "probe":
-        context.load_verify_locations(capath=security["ssl.ca.location"])
-    else:
-        context.load_default_certs()
-    return context
-
-
-def _load_identity(context: ssl.SSLContext, chain: str, key: str) -> None:
-    """Load a client certificate through a file, the only way that the ssl module offers.
-
-    The key is encrypted with a password that is never stored, in case the process is killed.
-    """
-    from cryptography.hazmat.primitives import serialization
-
-    password = secrets.token_hex(32).encode()
-    encrypted = serialization.load_pem_private_key(
-        key.encode(), None, unsafe_skip_rsa_key_validation=True
-    ).private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.BestAvailableEncryption(password),
-    )
-    with tempfile.NamedTemporaryFile(prefix="kafka-chaos-key-") as file:
-        file.write(encrypted + chain.encode())
-        file.flush()
-        context.load_cert_chain(file.name, password=password)

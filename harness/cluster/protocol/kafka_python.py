@@ -6,13 +6,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from harness.cluster.protocol.broker_socket import verifying_context
+from harness.cluster.protocol import kafka_messages  # noqa: F401
 from harness.core.app.traffic import Membership
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka.uuids import uuid_text
 from harness.core.view import Partition
 from harness.security.access import Access
+from harness.security.tls import verifying_context
 
 _TIMEOUT_MS = 5_000
 _REJECTIONS = frozenset(
@@ -221,7 +222,7 @@ def voters(access: Access) -> list[Voter]:
 @contextmanager
 def _connected(access: Access, action: str) -> Iterator[Any]:
     """Yield a new client, so that no connection or controller predates a fault."""
-    # `broker_socket` has loaded the package, with its warnings suppressed.
+    # `kafka_messages` has loaded the package, with its warnings suppressed.
     from kafka import KafkaAdminClient
     from kafka.errors import KafkaError
 

@@ -8,9 +8,9 @@ import pytest
 from confluent_kafka import Producer
 from cryptography.hazmat.primitives import serialization
 
-from harness.cluster.protocol.broker_socket import tls_context
 from harness.core.errors import UsageError
 from harness.security.client_properties import read_client_properties
+from harness.security.tls import tls_context
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores
 
 JKS = {
