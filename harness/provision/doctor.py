@@ -20,6 +20,7 @@ from harness.host.cache import cache_folder
 from harness.host.java import find_java
 from harness.provision import engine, images, install
 from harness.provision.agent_check import try_agent
+from harness.provision.message_definitions import JARS, definitions_file
 from harness.provision.programs import in_parallel, last_error_line, run, run_checked
 from harness.provision.route_check import try_routes
 
@@ -123,13 +124,20 @@ def checks(versions: Sequence[str] = ()) -> tuple[Check, ...]:
             quick=True,
         ),
         Check(
+            name="message definitions",
+            cost="no run can start; `verify`, `report` and `plan` work without them",
+            remedy="see the message above; the download needs Maven Central",
+            attempt=_try_definitions,
+            quick=True,
+        ),
+        Check(
             name="images",
             cost="no cluster can be started, except with custom images",
             remedy="see the message above; a build needs Maven Central and a Debian mirror",
             attempt=lambda say: _try_images(versions, say),
             usual_s=130,
             repair=lambda say: install.provide_debootstrap(say=say),
-            needs=("Docker engine",),
+            needs=("Docker engine", "message definitions"),
             quick=True,
         ),
         Check(
@@ -281,6 +289,11 @@ def _has_inline_configs() -> bool:
         file.flush()
         command = ["docker", "compose", "--file", file.name, "config", "--quiet"]
         return run(command, timeout_s=engine.CALL_S).returncode == 0
+
+
+def _try_definitions(_: Say) -> str:
+    definitions_file()
+    return f"of Kafka {' and '.join(JARS)}"
 
 
 def _try_images(versions: Sequence[str], say: Say) -> str:

@@ -6,8 +6,6 @@ from contextlib import closing
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from tests.suites.witnesses import in_network_of, shell
 
-API_VERSIONS = 18
-
 CONNECT = """
 import socket, sys, time
 for _ in range(int(sys.argv[3])):
@@ -35,7 +33,7 @@ def request_s(cluster, broker):
     with closing(BrokerSocket(cluster.address_of(broker), security, timeout_s=20)) as connection:
         for _ in range(3):
             begin = time.monotonic()
-            connection.request(API_VERSIONS, 0, b"")
+            connection.send("ApiVersions", 0)
             durations.append(time.monotonic() - begin)
     return min(durations)
 

@@ -38,7 +38,6 @@ from harness.cluster.evidence.logs import settings_in
 from harness.cluster.kafka_cluster import unknown_node
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.effective_config import reject_ignored_config
-from harness.cluster.protocol.kafka_messages import InitProducerIdRequest
 from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
@@ -199,11 +198,10 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
 
 def _request_producer_ids(cluster: DockerCluster) -> None:
     """A broker fetches its block of ids at the first request, which it rejects meanwhile."""
-    request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0, version=1)
     security = cluster.access.security()
     for address in filter(None, map(cluster.address_of, cluster.brokers)):
         with suppress(OSError), closing(BrokerSocket(address, security, timeout_s=1)) as broker:
-            broker.send(request)
+            broker.send("InitProducerId", 1, TransactionalId=None)
 
 
 def _reject_unknown_brokers(cluster: DockerCluster) -> None:

@@ -10,8 +10,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from harness.cluster.protocol.compact import Reader, varint
-from harness.cluster.protocol.kafka_messages import DefaultRecordBatch, DefaultRecordBatchBuilder
+from harness.cluster.protocol.kafka_python_classes import (
+    DefaultRecordBatch,
+    DefaultRecordBatchBuilder,
+)
 from harness.journals.replicas import METADATA_SNAPSHOT
 
 _HEAD = struct.Struct(">qii")
@@ -42,7 +44,7 @@ def write_own_transactions(source: Path, target: Path, topics: Collection[str]) 
     marks = [
         size + name
         for name in names
-        for size in (struct.pack(">h", len(name)), varint(len(name) + 1))
+        for size in (struct.pack(">h", len(name)), _compact_size(name))
     ]
     files = sorted(source.glob("*/transactions*/*/*.log"))
     own = {
@@ -116,8 +118,15 @@ def _topic_in(value: bytes) -> tuple[str, bytes] | None:
 
 def _text_in(body: bytes) -> tuple[str, bytes]:
     """Return the name of a topic that a record begins with, and the rest."""
-    reader = Reader(body)
-    return reader.text(), reader.read()
+    # The length plus one is a varint, of two bytes at most: a name has up to 249 characters.
+    size, start = (body[0], 1) if body[0] < 0x80 else (body[0] & 0x7F | body[1] << 7, 2)
+    end = start + max(0, size - 1)
+    return body[start:end].decode(errors="replace"), body[end:]
+
+
+def _compact_size(name: bytes) -> bytes:
+    size = len(name) + 1
+    return bytes([size] if size < 0x80 else [size & 0x7F | 0x80, size >> 7])
 
 
 def _batches(content: bytes) -> Iterator[bytes]:

@@ -15,7 +15,6 @@ from harness.cluster.kubernetes.api import FORBIDDEN, ApiError, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.cluster.kubernetes.gateway import BrokerPort, Gateway
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.cluster.protocol.kafka_messages import MetadataRequest
 from harness.core.cluster import Address
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
@@ -104,10 +103,10 @@ class ClientAccess:
         for address in addresses.values():
             try:
                 with closing(BrokerSocket(address, security, timeout_s=timeout_s)) as broker:
-                    response = broker.send(MetadataRequest(topics=[], version=2))
+                    response = broker.send("Metadata", 2, Topics=[])
             except OSError as error:
                 return str(error) or repr(error)
-            if response.cluster_id != self._found.brokers[0].cluster_id:
+            if response["ClusterId"] != self._found.brokers[0].cluster_id:
                 return "it leads to another cluster"
         return ""
 

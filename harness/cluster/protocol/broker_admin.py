@@ -3,20 +3,16 @@
 An admin client picks any broker, and waits for a timeout if that one is cut off from the quorum.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from operator import attrgetter
-from typing import Any
 
 from confluent_kafka import KafkaError
 
 from harness.cluster.protocol.broker_metadata import BrokerMetadata
-from harness.cluster.protocol.kafka_messages import (
-    AlterPartitionReassignmentsRequest,
-    ElectLeadersRequest,
-)
 from harness.core.changes import Change
 from harness.core.errors import ClusterBroken
 from harness.core.support.grouping import by_key
+from harness.gateway.codec import Message
 
 _TIMEOUT_MS = 1_500
 _PREFERRED = 0
@@ -26,41 +22,38 @@ class BrokerAdmin(BrokerMetadata):
     """Implements `harness.operations.client.LeaderMover`."""
 
     def apply(self, changes: Sequence[Change]) -> None:
-        is_election = changes[0].kind == "leader"
+        by_topic = by_key(changes, attrgetter("topic"))
         try:
-            response = self._send((_election if is_election else _reassignment)(changes))
+            results = (self._elect if changes[0].kind == "leader" else self._reassign)(by_topic)
         except OSError as error:
             self.close()
             raise ClusterBroken(f"The broker did not respond: {error}") from error
-        if is_election:
-            results = [topic.partition_result for topic in response.replica_election_results]
-        else:
-            results = [topic.partitions for topic in response.responses]
-        codes = {response.error_code, *(each.error_code for own in results for each in own)}
+        codes = {each["ErrorCode"] for each in results}
         if errors := codes - {0, KafkaError.ELECTION_NOT_NEEDED}:
             raise ClusterBroken(f"Kafka responded with {KafkaError(min(errors)).name()}.")
 
-
-def _reassignment(changes: Sequence[Change]) -> Any:  # noqa: ANN401 (kafka-python's class)
-    topic = AlterPartitionReassignmentsRequest.ReassignableTopic
-    topics = [
-        topic(
-            name=name,
-            partitions=[
-                topic.ReassignablePartition(partition_index=c.partition, replicas=list(c.numbers))
-                for c in own
-            ],
+    def _reassign(self, by_topic: Mapping[str, Sequence[Change]]) -> list[Message]:
+        """Return the response and its entry for each partition, as `_elect` does."""
+        topics = [
+            {
+                "Name": name,
+                "Partitions": [{"PartitionIndex": c.partition, "Replicas": c.numbers} for c in own],
+            }
+            for name, own in by_topic.items()
+        ]
+        response = self._connection().send(
+            "AlterPartitionReassignments", 0, TimeoutMs=_TIMEOUT_MS, Topics=topics
         )
-        for name, own in by_key(changes, attrgetter("topic")).items()
-    ]
-    return AlterPartitionReassignmentsRequest(timeout_ms=_TIMEOUT_MS, topics=topics, version=0)
+        return [response, *(each for own in response["Responses"] for each in own["Partitions"])]
 
-
-def _election(changes: Sequence[Change]) -> Any:  # noqa: ANN401 (kafka-python's class)
-    topics = [
-        ElectLeadersRequest.TopicPartitions(topic=name, partitions=[c.partition for c in own])
-        for name, own in by_key(changes, attrgetter("topic")).items()
-    ]
-    return ElectLeadersRequest(
-        election_type=_PREFERRED, topic_partitions=topics, timeout_ms=_TIMEOUT_MS, version=1
-    )
+    def _elect(self, by_topic: Mapping[str, Sequence[Change]]) -> list[Message]:
+        topics = [
+            {"Topic": name, "Partitions": [change.partition for change in own]}
+            for name, own in by_topic.items()
+        ]
+        response = self._connection().send(
+            "ElectLeaders", 1, ElectionType=_PREFERRED, TopicPartitions=topics,
+            TimeoutMs=_TIMEOUT_MS,
+        )  # fmt: skip
+        results = response["ReplicaElectionResults"]
+        return [response, *(each for own in results for each in own["PartitionResult"])]

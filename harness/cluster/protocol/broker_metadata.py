@@ -5,10 +5,8 @@ follow an election within milliseconds needs a direct connection to each broker.
 """
 
 from collections.abc import Mapping
-from typing import Any
 
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.cluster.protocol.kafka_messages import MetadataRequest
 from harness.core.cluster import Address
 from harness.core.view import Partition, PartitionState
 
@@ -40,24 +38,20 @@ class BrokerMetadata:
 
     def partitions(self) -> dict[Partition, PartitionState] | None:
         """Return the broker's view of every partition; None if it does not respond."""
-        request = MetadataRequest(
-            topics=None, allow_auto_topic_creation=False, version=self._api_version
-        )
         try:
-            topics = self._send(request).topics
+            topics = self._connection().send("Metadata", self._api_version, Topics=None)["Topics"]
         except OSError:
             self.close()
             return None
-        has_epochs = self._api_version == _WITH_EPOCHS
         return {
-            (topic.name, partition.partition_index): PartitionState(
-                leader=None if partition.leader_id < 0 else partition.leader_id,
-                isr=tuple(partition.isr_nodes),
-                replicas=tuple(partition.replica_nodes),
-                leader_epoch=partition.leader_epoch if has_epochs else None,
+            (topic["Name"], partition["PartitionIndex"]): PartitionState(
+                leader=None if partition["LeaderId"] < 0 else partition["LeaderId"],
+                isr=tuple(partition["IsrNodes"]),
+                replicas=tuple(partition["ReplicaNodes"]),
+                leader_epoch=partition.get("LeaderEpoch"),
             )
             for topic in topics
-            for partition in topic.partitions
+            for partition in topic["Partitions"]
         }
 
     def close(self) -> None:
@@ -65,9 +59,9 @@ class BrokerMetadata:
             self._socket.close()
             self._socket = None
 
-    def _send(self, request: Any) -> Any:  # noqa: ANN401 (kafka-python's class)
+    def _connection(self) -> BrokerSocket:
         if self._address is None:
             raise ConnectionRefusedError("The broker has no known published port.")
         if self._socket is None:
             self._socket = BrokerSocket(self._address, self._security, timeout_s=self._timeout_s)
-        return self._socket.send(request)
+        return self._socket

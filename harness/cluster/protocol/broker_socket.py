@@ -1,24 +1,21 @@
 """A blocking connection to one broker, with TLS and SASL.
 
 A client library chooses its own brokers and retries, which would hide who answered and when.
-kafka-python only encodes and decodes the messages.
 """
 
 import socket
 import struct
 from collections.abc import Mapping
-from typing import Any
+from functools import cache
 
-from harness.cluster.protocol.kafka_messages import (
-    SaslAuthenticateRequest,
-    SaslHandshakeRequest,
-    ScramClient,
-    response_class,
-)
+from harness.cluster.protocol.kafka_python_classes import ScramClient
 from harness.core.cluster import Address
+from harness.gateway.codec import Message, Undecodable
+from harness.gateway.definitions import Field
+from harness.provision.message_definitions import codec
 from harness.security.tls import tls_context
 
-_CLIENT_ID = b"kafka-chaos"
+_CLIENT_ID = "kafka-chaos"
 _CORRELATION_ID = 0x6B63
 
 
@@ -44,25 +41,23 @@ class BrokerSocket:
             self.close()
             raise
 
-    def send(self, message: Any) -> Any:  # noqa: ANN401 (kafka-python's classes)
-        """Send a request of `kafka_messages`, and return its response."""
-        version = message.API_VERSION
-        # The headers of a flexible version end with tagged fields.
-        tags = b"\0" if message.flexible_version_q(version) else b""
-        response = self.request(message.API_KEY, version, tags + bytes(message.encode()))
-        try:
-            return response_class(message).decode(response[len(tags) :], version=version)
-        except (IndexError, ValueError, struct.error) as error:
-            raise ConnectionAbortedError("The response is malformed.") from error
+    def send(self, api: str, version: int, **fields: object) -> Message:
+        """Send a request, and return its response. The names are those of Kafka's definitions.
 
-    def request(self, api: int, version: int, body: bytes) -> bytes:
-        """Send a request with a v1 (non-flexible) header, and return the response body."""
-        header = struct.pack(">hhih", api, version, _CORRELATION_ID, len(_CLIENT_ID)) + _CLIENT_ID
-        self._socket.sendall(struct.pack(">i", len(header + body)) + header + body)
-        length, correlation = struct.unpack(">ii", self._read(8))
+        A field that is left out has its default. Raises TypeError for one that the version lacks.
+        """
+        key = codec().definitions.keys[api]
+        _reject_unknown_fields(_request_definition(key, version), fields)
+        frame = codec().encode_request(key, version, _CORRELATION_ID, _CLIENT_ID, fields)
+        self._socket.sendall(struct.pack(">i", len(frame)) + frame)
+        head = self._read(8)
+        length, correlation = struct.unpack(">ii", head)
         if correlation != _CORRELATION_ID:
             raise ConnectionAbortedError("The peer did not send a Kafka response.")
-        return self._read(length - 4)
+        try:
+            return codec().decode_response(key, version, head[4:] + self._read(length - 4))
+        except Undecodable as error:
+            raise ConnectionAbortedError("The response is malformed.") from error
 
     def close(self) -> None:
         self._socket.close()
@@ -71,16 +66,15 @@ class BrokerSocket:
         mechanism = security.get("sasl.mechanism", "PLAIN")
         user, password = security["sasl.username"], security["sasl.password"]
 
-        def accepted(message: object) -> Any:  # noqa: ANN401 (kafka-python's classes)
-            response = self.send(message)
-            if code := response.error_code:
+        def accepted(response: Message) -> Message:
+            if code := response["ErrorCode"]:
                 raise ConnectionRefusedError(f"Authentication failed with error code {code}.")
             return response
 
         def exchange(token: bytes) -> bytes:
-            return bytes(accepted(SaslAuthenticateRequest(auth_bytes=token, version=0)).auth_bytes)
+            return bytes(accepted(self.send("SaslAuthenticate", 0, AuthBytes=token))["AuthBytes"])
 
-        accepted(SaslHandshakeRequest(mechanism=mechanism, version=1))
+        accepted(self.send("SaslHandshake", 1, Mechanism=mechanism))
         if mechanism == "PLAIN":
             exchange(f"\0{user}\0{password}".encode())
             return
@@ -97,3 +91,19 @@ class BrokerSocket:
                 raise ConnectionResetError("The broker closed the connection.")
             parts += part
         return bytes(parts)
+
+
+@cache
+def _request_definition(api_key: int, version: int) -> Field:
+    return codec().definitions.message(api_key, version, "request")
+
+
+def _reject_unknown_fields(structure: Field, message: Message) -> None:
+    """The encoder would ignore a misspelt field, and send the default of the intended one."""
+    known = {each.name: each for each in structure.fields or ()}
+    for name, value in message.items():
+        if name not in known:
+            raise TypeError(f"{structure.name} has no field {name} in this version.")
+        if known[name].fields and value:
+            for each in value if known[name].is_array else [value]:
+                _reject_unknown_fields(known[name], each)

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing, suppress
-from functools import cache, partial
+from functools import cache
 from operator import attrgetter
 
 from confluent_kafka import KafkaError
@@ -15,7 +15,7 @@ from confluent_kafka.admin import (
 )
 from confluent_kafka.cimpl import NewPartitions
 
-from harness.cluster.protocol import flexible_requests, kafka_python
+from harness.cluster.protocol import kafka_python
 from harness.cluster.protocol.admin import Admin, round_robin
 from harness.cluster.protocol.admin_requests import await_result, error_code
 from harness.cluster.protocol.broker_metadata import BrokerMetadata
@@ -24,6 +24,7 @@ from harness.cluster.protocol.effective_config import takes_effect
 from harness.core.changes import Change, FeatureLevels, Reading, Voter
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
+from harness.core.kafka.uuids import uuid_bytes
 from harness.core.support.grouping import by_key
 from harness.core.view import Partition, PartitionState
 from harness.security.access import Access
@@ -150,17 +151,28 @@ class ChangeAdmin(Admin):
     def _unregister(self, changes: Sequence[Change]) -> None:
         """Remove stopped brokers from KRaft (KIP-631)."""
         for change in changes if self._is_kraft else ():
-            request = partial(flexible_requests.unregister_broker, node_id=change.broker or 0)
-            self._forward(request, change, done_before=_BROKER_ID_NOT_REGISTERED)
+            self._forward(
+                "UnregisterBroker", change, _BROKER_ID_NOT_REGISTERED, BrokerId=change.broker or 0
+            )
 
     def _change_voters(self, changes: Sequence[Change]) -> None:
+        """Add and remove voters of a dynamic quorum (KIP-853)."""
         for change in changes:
-            done_before = _VOTER_NOT_FOUND if change.value is None else _DUPLICATE_VOTER
-            self._forward(partial(_change_voter, change), change, done_before=done_before)
+            voter = {
+                "ClusterId": None, "VoterId": change.broker or 0,
+                "VoterDirectoryId": uuid_bytes(change.name),
+            }  # fmt: skip
+            if change.value is None:
+                self._forward("RemoveRaftVoter", change, _VOTER_NOT_FOUND, **voter)
+                continue
+            host, _, port = str(change.value).rpartition(":")
+            self._forward(
+                "AddRaftVoter", change, _DUPLICATE_VOTER, **voter,
+                TimeoutMs=int((_TIMEOUT_S - 1) * 1000),
+                Listeners=[{"Name": "CONTROLLER", "Host": host, "Port": int(port)}],
+            )  # fmt: skip
 
-    def _forward(
-        self, request: Callable[[BrokerSocket], int], change: Change, *, done_before: int
-    ) -> None:
+    def _forward(self, api: str, change: Change, done_before: int, **fields: object) -> None:
         """Send a request for the controller to the first broker that responds.
 
         `done_before` is the error code which shows that an earlier attempt has succeeded.
@@ -172,11 +184,12 @@ class ChangeAdmin(Admin):
                 suppress(OSError),
                 closing(BrokerSocket(address, security, timeout_s=_TIMEOUT_S)) as broker,
             ):
-                if (code := request(broker)) == KafkaError.NOT_LEADER_FOR_PARTITION:
+                code = broker.send(api, 0, **fields)["ErrorCode"]
+                if code == KafkaError.NOT_LEADER_FOR_PARTITION:
                     # A broker keeps forwarding to a former controller until that one responds with
                     # NOT_CONTROLLER, as it does to this request, which changes nothing.
-                    flexible_requests.unregister_broker(broker, _NO_BROKER)
-                    code = request(broker)
+                    broker.send("UnregisterBroker", 0, BrokerId=_NO_BROKER)
+                    code = broker.send(api, 0, **fields)["ErrorCode"]
                 break
         if code not in (0, done_before):
             problem = "no broker responded" if code is None else KafkaError(code).name()
@@ -312,15 +325,6 @@ def _of_topic(
     topic: str, partitions: Mapping[Partition, PartitionState]
 ) -> dict[Partition, PartitionState]:
     return {key: state for key, state in partitions.items() if key[0] == topic}
-
-
-def _change_voter(change: Change, broker: BrokerSocket) -> int:
-    node_id = change.broker or 0
-    if change.value is None:
-        return flexible_requests.remove_voter(broker, node_id, change.name)
-    return flexible_requests.add_voter(
-        broker, node_id, change.name, str(change.value), timeout_s=_TIMEOUT_S - 1
-    )
 
 
 def _resource(change: Change) -> _Resource:

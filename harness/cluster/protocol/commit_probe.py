@@ -10,7 +10,6 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from harness.cluster.protocol import kafka_messages as messages
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.coordinator_socket import GROUP, coordinator_socket
 from harness.core.cluster import Address
@@ -74,22 +73,18 @@ class CommitProbe:
         self._coordinator = None
 
     def _commit(self, coordinator: BrokerSocket, partition: int) -> int:
-        topic = messages.OffsetCommitRequest.OffsetCommitRequestTopic
-        offset = topic.OffsetCommitRequestPartition(
-            partition_index=partition, committed_offset=self._attempts, committed_metadata=""
-        )
-        request = messages.OffsetCommitRequest(
-            group_id=self.group, generation_id_or_member_epoch=-1, member_id="", version=2,
-            retention_time_ms=_RETENTION_MS, topics=[topic(name=self.topic, partitions=[offset])],
+        offset = {"PartitionIndex": partition, "CommittedOffset": self._attempts}
+        response = coordinator.send(
+            "OffsetCommit", 2, GroupId=self.group, RetentionTimeMs=_RETENTION_MS,
+            Topics=[{"Name": self.topic, "Partitions": [offset]}],
         )  # fmt: skip
-        return int(coordinator.send(request).topics[0].partitions[0].error_code)
+        return int(response["Topics"][0]["Partitions"][0]["ErrorCode"])
 
     def _fetch(self, coordinator: BrokerSocket) -> dict[str, int] | None:
-        request = messages.OffsetFetchRequest
-        asked = request.OffsetFetchRequestTopic(name=self.topic, partition_indexes=self.partitions)
-        response = coordinator.send(request(group_id=self.group, topics=[asked], version=3))
-        own = [each for topic in response.topics for each in topic.partitions]
-        if any(each.error_code for each in (response, *own)):
+        topics = [{"Name": self.topic, "PartitionIndexes": self.partitions}]
+        response = coordinator.send("OffsetFetch", 3, GroupId=self.group, Topics=topics)
+        own = [each for topic in response["Topics"] for each in topic["Partitions"]]
+        if any(each["ErrorCode"] for each in (response, *own)):
             return None
-        offsets = {each.partition_index: int(each.committed_offset) for each in own}
+        offsets = {each["PartitionIndex"]: each["CommittedOffset"] for each in own}
         return {str(partition): offsets.get(partition, -1) for partition in self.partitions}

@@ -6,11 +6,6 @@ from uuid import uuid4
 
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.coordinator_socket import TRANSACTION, coordinator_socket
-from harness.cluster.protocol.kafka_messages import (
-    AddPartitionsToTxnRequest,
-    EndTxnRequest,
-    InitProducerIdRequest,
-)
 from harness.core.cluster import Address
 from harness.core.wait import occurs
 
@@ -43,18 +38,13 @@ def commit_empty_transaction(
 
 def _commit(coordinator: BrokerSocket, name: str, topics: Sequence[str], partitions: int) -> bool:
     granted = coordinator.send(
-        InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000, version=1)
+        "InitProducerId", 1, TransactionalId=name, TransactionTimeoutMs=60_000
     )
-    if granted.error_code:
+    if granted["ErrorCode"]:
         return False
-    producer = {
-        "transactional_id": name,
-        "producer_id": granted.producer_id,
-        "producer_epoch": granted.producer_epoch,
-    }
-    add = AddPartitionsToTxnRequest
-    added = [add.AddPartitionsToTxnTopic(name=t, partitions=[*range(partitions)]) for t in topics]
-    fields = {f"v3_and_below_{key}": value for key, value in {**producer, "topics": added}.items()}
-    coordinator.send(add(**fields, version=1))
+    producer = {"TransactionalId": name} | {k: granted[k] for k in ("ProducerId", "ProducerEpoch")}
+    added = [{"Name": topic, "Partitions": range(partitions)} for topic in topics]
+    fields = {f"V3AndBelow{key}": value for key, value in {**producer, "Topics": added}.items()}
+    coordinator.send("AddPartitionsToTxn", 1, **fields)
     # The coordinator adds all partitions or none, and refuses to end a transaction without any.
-    return not coordinator.send(EndTxnRequest(**producer, committed=True, version=1)).error_code
+    return not coordinator.send("EndTxn", 1, **producer, Committed=True)["ErrorCode"]

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from harness.cluster.protocol import kafka_messages  # noqa: F401
+from harness.cluster.protocol import kafka_python_classes  # noqa: F401
 from harness.core.app.traffic import Membership
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
@@ -222,7 +222,7 @@ def voters(access: Access) -> list[Voter]:
 @contextmanager
 def _connected(access: Access, action: str) -> Iterator[Any]:
     """Yield a new client, so that no connection or controller predates a fault."""
-    # `kafka_messages` has loaded the package, with its warnings suppressed.
+    # `kafka_python_classes` has loaded the package, with its warnings suppressed.
     from kafka import KafkaAdminClient
     from kafka.errors import KafkaError
 

@@ -7,8 +7,6 @@ from contextlib import closing
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.cluster import Address, Answer
 
-_API_VERSIONS = 18
-
 
 def probe_listeners(
     addresses: Mapping[int, Address | None],
@@ -35,7 +33,7 @@ def _probe(address: Address | None, timeout_s: float, security: Mapping[str, str
     anonymous = {**security, "security.protocol": protocol}
     try:
         with closing(BrokerSocket(address, anonymous, timeout_s=timeout_s)) as connection:
-            connection.request(_API_VERSIONS, 0, b"")
+            connection.send("ApiVersions", 0)
     except TimeoutError:
         # Docker's proxy accepts every connection, so dropped packets also look like this.
         return Answer.SILENT

@@ -7,11 +7,10 @@ sent and who answered.
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Any
 
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.cluster.protocol.kafka_messages import DeleteRecordsRequest, ListOffsetsRequest
 from harness.core.cluster import Address
+from harness.gateway.codec import Message
 
 EARLIEST, LATEST = -2, -1
 
@@ -31,38 +30,29 @@ class LogOffsets:
         self, which: int, partitions: int, *, leaders_only: bool, timeout_s: float
     ) -> dict[int, int]:
         """Return the EARLIEST or LATEST offset by partition; empty if there is no response."""
-        topic = ListOffsetsRequest.ListOffsetsTopic
-        wanted = [
-            topic.ListOffsetsPartition(partition_index=number, timestamp=which)
-            for number in range(partitions)
-        ]
-        request = ListOffsetsRequest(
-            replica_id=_CONSUMER if leaders_only else _ANY_REPLICA,
-            topics=[topic(name=self.topic, partitions=wanted)],
-            version=1,
-        )
+        wanted = [{"PartitionIndex": number, "Timestamp": which} for number in range(partitions)]
+        replica = _CONSUMER if leaders_only else _ANY_REPLICA
         return {
-            each.partition_index: each.offset
-            for each in self._partitions(request, timeout_s)
-            if not each.error_code and each.offset >= 0
+            each["PartitionIndex"]: each["Offset"]
+            for each in self._send("ListOffsets", 1, wanted, timeout_s, ReplicaId=replica)
+            if not each["ErrorCode"] and each["Offset"] >= 0
         }
 
     def delete_before(self, partition: int, offset: int, *, timeout_s: float) -> int | None:
         """Send DeleteRecords, and return its error code: 0 for success, None without a response."""
-        topic = DeleteRecordsRequest.DeleteRecordsTopic
-        wanted = [topic.DeleteRecordsPartition(partition_index=partition, offset=offset)]
-        request = DeleteRecordsRequest(
-            topics=[topic(name=self.topic, partitions=wanted)],
-            timeout_ms=int(timeout_s * 1000),
-            version=0,
-        )
-        return next((each.error_code for each in self._partitions(request, timeout_s + 1)), None)
+        wanted = [{"PartitionIndex": partition, "Offset": offset}]
+        timeout_ms = int(timeout_s * 1000)
+        results = self._send("DeleteRecords", 0, wanted, timeout_s + 1, TimeoutMs=timeout_ms)
+        return next((each["ErrorCode"] for each in results), None)
 
-    def _partitions(self, request: object, timeout_s: float) -> list[Any]:
+    def _send(
+        self, api: str, version: int, partitions: list[Message], timeout_s: float, **fields: int
+    ) -> list[Message]:
         """Return the response's entry for each partition; none without a response."""
+        topics = [{"Name": self.topic, "Partitions": partitions}]
         try:
             with closing(BrokerSocket(self.address, self.security, timeout_s=timeout_s)) as socket:
-                topics = socket.send(request).topics
+                response = socket.send(api, version, Topics=topics, **fields)
         except OSError:
             return []
-        return [partition for topic in topics for partition in topic.partitions]
+        return [partition for topic in response["Topics"] for partition in topic["Partitions"]]

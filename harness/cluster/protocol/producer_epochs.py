@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 
 from harness.cluster.protocol.coordinator_socket import TRANSACTION, coordinator_socket
-from harness.cluster.protocol.kafka_messages import InitProducerIdRequest
 from harness.core.cluster import Address
 from harness.core.wait import wait_until, waiting_for
 
@@ -26,9 +25,7 @@ def raise_epoch(
     stop: threading.Event,
 ) -> None:
     """Send InitProducerId until it returns `epoch`. Raises WaitTimeout if progress stops."""
-    request = InitProducerIdRequest(
-        transactional_id=transactional_id, transaction_timeout_ms=60_000, version=1
-    )
+    request = {"TransactionalId": transactional_id, "TransactionTimeoutMs": 60_000}
     reached = -1
 
     def has_advanced() -> bool:
@@ -41,9 +38,9 @@ def raise_epoch(
             )  # fmt: skip
             with closing(coordinator):
                 while reached < min(epoch, before + _EPOCHS_PER_WAIT) and not stop.is_set():
-                    if (response := coordinator.send(request)).error_code:
+                    if (response := coordinator.send("InitProducerId", 1, **request))["ErrorCode"]:
                         break
-                    reached = response.producer_epoch
+                    reached = response["ProducerEpoch"]
         return reached > before
 
     what = f"a new epoch of {transactional_id}"

@@ -5,7 +5,6 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.cluster.protocol.kafka_messages import DescribeQuorumRequest
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
 
@@ -33,22 +32,21 @@ def describe_quorum(
     addresses: Iterable[Address], security: Mapping[str, str]
 ) -> QuorumState | None:
     """Return the state through the first broker that reaches a leader; None if none does."""
-    topic = DescribeQuorumRequest.TopicData(
-        topic_name="__cluster_metadata",
-        partitions=[DescribeQuorumRequest.TopicData.PartitionData(partition_index=0)],
-    )
+    topic = {"TopicName": "__cluster_metadata", "Partitions": [{"PartitionIndex": 0}]}
     for address in addresses:
         with (
             suppress(OSError),
             closing(BrokerSocket(address, security, timeout_s=_TIMEOUT_S)) as broker,
         ):
-            response = broker.send(DescribeQuorumRequest(topics=[topic], version=0))
-            if response.error_code == _NOT_AUTHORIZED:
+            response = broker.send("DescribeQuorum", 0, Topics=[topic])
+            if response["ErrorCode"] == _NOT_AUTHORIZED:
                 raise ClusterBroken("The run's user lacks the ACL to describe the cluster.")
-            for state in (each for own in response.topics for each in own.partitions):
-                if not state.error_code and state.high_watermark >= 0:
-                    ends = {each.replica_id: each.log_end_offset for each in state.current_voters}
+            for state in (each for own in response["Topics"] for each in own["Partitions"]):
+                if not state["ErrorCode"] and state["HighWatermark"] >= 0:
+                    ends = {v["ReplicaId"]: v["LogEndOffset"] for v in state["CurrentVoters"]}
                     return QuorumState(
-                        leader=state.leader_id, high_watermark=state.high_watermark, log_ends=ends
+                        leader=state["LeaderId"],
+                        high_watermark=state["HighWatermark"],
+                        log_ends=ends,
                     )
     return None

@@ -1,19 +1,12 @@
-"""Describe a share group, for which neither librdkafka nor kafka-python has a call.
+"""Describe a share group, for which neither librdkafka nor kafka-python has a call."""
 
-Source: ShareGroupDescribeRequest.json and ShareGroupDescribeResponse.json in Kafka, version 1.
-"""
-
-import struct
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass
 
 from harness.cluster.protocol.broker_socket import BrokerSocket
-from harness.cluster.protocol.compact import FALSE, NO_TAGS, Reader, array, text
+from harness.cluster.protocol.consumer_groups import assigned_partitions
 from harness.core.cluster import Address
-
-_SHARE_GROUP_DESCRIBE, _VERSION = 77, 1
-_UUID_BYTES = 16
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,49 +23,14 @@ def describe_share_group(
     """Return one broker's description; None unless it responds as the group's coordinator."""
     try:
         with closing(BrokerSocket(address, security, timeout_s=timeout_s)) as connection:
-            return parse_description(request_description(connection, group))
-    except (OSError, struct.error):
+            groups = connection.send("ShareGroupDescribe", 1, GroupIds=[group])["Groups"]
+    except OSError:
         return None
-
-
-def request_description(broker: BrokerSocket, group: str) -> bytes:
-    # A flexible request header ends in tagged fields, which `BrokerSocket` does not write.
-    body = NO_TAGS + array([text(group)]) + FALSE + NO_TAGS
-    return broker.request(_SHARE_GROUP_DESCRIBE, _VERSION, body)
-
-
-def parse_description(response: bytes) -> ShareGroupDescription | None:
-    """Parse a response for one group; None if it has an error. Raises struct.error if truncated."""
-    reader = Reader(response)
-    reader.skip_tags()
-    reader.number("i")  # throttle time
-    reader.varint()  # one group
-    if reader.number("h"):
+    if not groups or groups[0]["ErrorCode"]:
         return None
-    _, _, state = reader.text(), reader.text(), reader.text()  # error message, group id
-    reader.number("q")  # group epoch and assignment epoch
-    reader.text()  # assignor
     members: dict[str, list[int]] = {}
-    for client_id, partitions in reader.array(lambda: _member(reader)):
+    for member in groups[0]["Members"]:
         # An evicted client can briefly appear twice, under two member ids.
-        members[client_id] = sorted([*members.get(client_id, ()), *partitions])
-    return ShareGroupDescription(state=state.upper(), members=members)
-
-
-def _member(reader: Reader) -> tuple[str, list[int]]:
-    reader.text(), reader.text()  # member id, rack
-    reader.number("i")  # member epoch
-    client_id, _ = reader.text(), reader.text()  # client host
-    reader.array(reader.text)  # subscribed topics
-    topics = reader.array(lambda: _assigned_partitions(reader))
-    reader.skip_tags()  # of the assignment
-    reader.skip_tags()
-    return client_id, [partition for partitions in topics for partition in partitions]
-
-
-def _assigned_partitions(reader: Reader) -> list[int]:
-    reader.read(_UUID_BYTES)
-    reader.text()  # topic name
-    partitions = reader.array(lambda: reader.number("i"))
-    reader.skip_tags()
-    return partitions
+        own = members.setdefault(member["ClientId"], [])
+        own[:] = sorted([*own, *(number for _, number in assigned_partitions(member))])
+    return ShareGroupDescription(state=groups[0]["GroupState"].upper(), members=members)

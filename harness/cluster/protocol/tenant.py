@@ -12,19 +12,15 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from random import Random
-from typing import Any
 
-from harness.cluster.protocol import flexible_requests
-from harness.cluster.protocol import kafka_messages as messages
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.coordinator_socket import GROUP, TRANSACTION, coordinator_socket
-from harness.cluster.protocol.flexible_requests import GroupMember
-from harness.cluster.protocol.share_groups import request_description
 from harness.core.cluster import Address
 from harness.core.support.grouping import by_key
 from harness.core.version import FIRST_CONSUMER_PROTOCOL, numbers
 from harness.core.view import Partition
 from harness.core.wait import pause
+from harness.gateway.codec import Message
 
 _FIRST_LISTED_TRANSACTIONS = (3, 0)
 _TIMEOUT_S = 2.0
@@ -37,6 +33,7 @@ _LONGEST_TOPIC = 249
 _LONGEST_METADATA = 4096
 _MAX_MEMBERS = 20
 _SESSION_MS = 6000
+_REBALANCE_MS = 10_000
 _RETENTION_MS = 3000
 _LONGEST_TRANSACTION_MS = 900_000
 """A transaction that timed out would count as one of the workload's."""
@@ -95,112 +92,111 @@ class Tenant:
         self, coordinator: BrokerSocket, group: str, member_id: str = "", generation: int = -1
     ) -> None:
         """Commit offsets with a retention time, which only old versions of the request have."""
-        request = messages.OffsetCommitRequest(
-            group_id=group, generation_id_or_member_epoch=generation, member_id=member_id,
-            retention_time_ms=_RETENTION_MS, version=2,
-            topics=self._offsets(messages.OffsetCommitRequest.OffsetCommitRequestTopic),
+        self._send(
+            coordinator, "OffsetCommit", 2, GroupId=group, GenerationIdOrMemberEpoch=generation,
+            MemberId=member_id, RetentionTimeMs=_RETENTION_MS, Topics=self._offsets(),
         )  # fmt: skip
-        self._send(coordinator, request)
 
     def _join_classic_group(self, coordinator: BrokerSocket, group: str) -> None:
-        join = messages.JoinGroupRequest
-        protocol = join.JoinGroupRequestProtocol(name="range", metadata=self._subscription())
-        request = join(
-            group_id=group, session_timeout_ms=_SESSION_MS, rebalance_timeout_ms=100,
-            member_id="", protocol_type="consumer", protocols=[protocol], version=2,
+        joined = self._send(
+            coordinator, "JoinGroup", 2, GroupId=group, SessionTimeoutMs=_SESSION_MS,
+            RebalanceTimeoutMs=100, ProtocolType="consumer",
+            Protocols=[{"Name": "range", "Metadata": self._subscription()}],
         )  # fmt: skip
-        if (joined := self._send(coordinator, request)) is None:
+        if joined is None:
             return
-        member = {"group_id": group, "member_id": joined.member_id}
-        sync = messages.SyncGroupRequest
+        member_id, generation = joined["MemberId"], joined["GenerationId"]
         # A ConsumerProtocolAssignment of version 0, without partitions or user data.
         nothing = struct.pack(">hii", 0, 0, -1)
-        assignment = sync.SyncGroupRequestAssignment(member_id=joined.member_id, assignment=nothing)
         self._send(
-            coordinator,
-            sync(**member, generation_id=joined.generation_id, assignments=[assignment], version=1),
-        )
-        self._commit(coordinator, group, joined.member_id, joined.generation_id)
+            coordinator, "SyncGroup", 1, GroupId=group, MemberId=member_id, GenerationId=generation,
+            Assignments=[{"MemberId": member_id, "Assignment": nothing}],
+        )  # fmt: skip
+        self._commit(coordinator, group, member_id, generation)
         if self.random.getrandbits(1):
-            self._send(coordinator, messages.LeaveGroupRequest(**member, version=1))
+            self._send(coordinator, "LeaveGroup", 1, GroupId=group, MemberId=member_id)
 
     def _rebalance_consumer_group(self, coordinator: BrokerSocket, group: str) -> None:
         """Let members join one by one and reconcile. Some leave, and the others' sessions end."""
         random, topics = self.random, sorted({topic for topic, _ in self.partitions})
-        assignor, members = random.choice(("uniform", "range")), list[GroupMember]()
+        assignor, members = random.choice(("uniform", "range")), list[Message]()
         for number in range(random.randint(2, _MAX_MEMBERS)):
-            member = GroupMember(
-                group=group, member_id=f"{random.getrandbits(64):x}", assignor=assignor,
-                topics=topics if number else self._padded(topics),
-                pattern=random.choice((None, None, f"{topics[0]}.*")),
-                instance_id=random.choice((None, None, f"static-{number}")),
-            )  # fmt: skip
+            member: Message = {
+                "GroupId": group, "MemberId": f"{random.getrandbits(64):x}", "MemberEpoch": 0,
+                "SubscribedTopicNames": topics if number else self._padded(topics),
+                "SubscribedTopicRegex": random.choice((None, None, f"{topics[0]}.*")),
+                "InstanceId": random.choice((None, None, f"static-{number}")),
+                "ServerAssignor": assignor, "RebalanceTimeoutMs": _REBALANCE_MS,
+                "TopicPartitions": [],
+            }  # fmt: skip
             members.append(member)
             self._heartbeat(coordinator, member)
         for member in (*members, *members):
             self._heartbeat(coordinator, member)
-        flexible_requests.describe_consumer_group(coordinator, group)
+        coordinator.send("ConsumerGroupDescribe", 0, GroupIds=[group])
         for member in members:
-            if member.epoch > 0 and (member.instance_id or random.random() < 0.8):
-                member.epoch = random.choice((-1, -2)) if member.instance_id else -1
+            if member["MemberEpoch"] > 0 and (member["InstanceId"] or random.random() < 0.8):
+                # An epoch of -1 leaves the group; -2 is a static member's temporary leave.
+                member["MemberEpoch"] = random.choice((-1, -2)) if member["InstanceId"] else -1
                 self._heartbeat(coordinator, member)
 
     def _use_share_group(self, coordinator: BrokerSocket, group: str) -> None:
         """Let members with different subscriptions come and go, and then change the empty group."""
         topic, number = self.random.choice(self.partitions)
         members = {f"member-{n}": [topic, *["missing"] * (n % 2)] for n in range(3)}
-        for leaves in (False, True):
+        for epoch in (0, -1):
             for member, topics in members.items():
-                self._succeeded["ShareGroupHeartbeat"] += not flexible_requests.share_heartbeat(
-                    coordinator, group, member, topics, leaves=leaves
-                )
-            request_description(coordinator, group)
-            flexible_requests.describe_share_offsets(coordinator, group)
+                self._send(
+                    coordinator, "ShareGroupHeartbeat", 1, GroupId=group, MemberId=member,
+                    MemberEpoch=epoch, SubscribedTopicNames=topics,
+                )  # fmt: skip
+            coordinator.send("ShareGroupDescribe", 1, GroupIds=[group])
+            all_offsets = [{"GroupId": group, "Topics": None}]
+            coordinator.send("DescribeShareGroupOffsets", 0, Groups=all_offsets)
+        start = {"TopicName": topic, "Partitions": [{"PartitionIndex": number, "StartOffset": 0}]}
         self.random.choice(
             (
-                lambda: flexible_requests.rewind_share_group(coordinator, group, topic, number),
-                lambda: flexible_requests.delete_share_offsets(coordinator, group, topic),
-                lambda: self._send(coordinator, _deletion(group)),
+                lambda: coordinator.send(
+                    "AlterShareGroupOffsets", 0, GroupId=group, Topics=[start]
+                ),
+                lambda: coordinator.send(
+                    "DeleteShareGroupOffsets", 0, GroupId=group, Topics=[{"TopicName": topic}]
+                ),
+                lambda: self._send(coordinator, "DeleteGroups", 0, GroupsNames=[group]),
             )
         )()
 
     def _transact(self, group_coordinator: BrokerSocket, group: str) -> None:
         """Commit offsets in a transaction that commits, aborts, or is fenced."""
         with self._coordinator(group, TRANSACTION) as coordinator:
-            init = messages.InitProducerIdRequest(
-                transactional_id=group, transaction_timeout_ms=_LONGEST_TRANSACTION_MS, version=1
-            )
-            if (granted := self._send(coordinator, init)) is None:
+            init = {"TransactionalId": group, "TransactionTimeoutMs": _LONGEST_TRANSACTION_MS}
+            if (granted := self._send(coordinator, "InitProducerId", 1, **init)) is None:
                 return
-            producer = {
-                "transactional_id": group, "producer_id": granted.producer_id,
-                "producer_epoch": granted.producer_epoch, "version": 1,
-            }  # fmt: skip
-            add = messages.AddOffsetsToTxnRequest(**producer, group_id=group)
-            if self._send(coordinator, add) is not None:
-                commit = messages.TxnOffsetCommitRequest
-                topics = self._offsets(commit.TxnOffsetCommitRequestTopic)
-                self._send(group_coordinator, commit(**producer, group_id=group, topics=topics))
+            producer = {key: granted[key] for key in ("ProducerId", "ProducerEpoch")}
+            producer["TransactionalId"] = group
+            if self._send(coordinator, "AddOffsetsToTxn", 1, **producer, GroupId=group):
+                commit = {**producer, "GroupId": group, "Topics": self._offsets()}
+                self._send(group_coordinator, "TxnOffsetCommit", 1, **commit)
             if numbers(self.kafka) >= _FIRST_LISTED_TRANSACTIONS:
-                flexible_requests.describe_transactions(coordinator, group)
-            ends = [messages.EndTxnRequest(**producer, committed=each) for each in (True, False)]
-            self._send(coordinator, self.random.choice([*ends, init]))
+                coordinator.send("ListTransactions", 0, StateFilters=["Ongoing"])
+                coordinator.send("DescribeTransactions", 0, TransactionalIds=[group])
+            if (commits := self.random.choice((True, False, None))) is None:
+                self._send(coordinator, "InitProducerId", 1, **init)
+            else:
+                self._send(coordinator, "EndTxn", 1, **producer, Committed=commits)
 
     def _administer(self, coordinator: BrokerSocket, group: str) -> None:
         topic, number = self.random.choice(self.partitions)
-        deleted = messages.OffsetDeleteRequest.OffsetDeleteRequestTopic
-        offset = deleted.OffsetDeleteRequestPartition(partition_index=number)
-        requests = [
-            messages.ListGroupsRequest(version=1),
-            messages.DescribeGroupsRequest(groups=[group], version=1),
-            messages.OffsetFetchRequest(group_id=group, topics=None, version=3),
-            messages.OffsetDeleteRequest(
-                group_id=group, topics=[deleted(name=topic, partitions=[offset])], version=0
-            ),
-            _deletion(group),
+        deleted = [{"Name": topic, "Partitions": [{"PartitionIndex": number}]}]
+        requests: list[tuple[str, int, Message]] = [
+            ("ListGroups", 1, {}),
+            ("DescribeGroups", 1, {"Groups": [group]}),
+            ("OffsetFetch", 3, {"GroupId": group, "Topics": None}),
+            ("OffsetDelete", 0, {"GroupId": group, "Topics": deleted}),
+            ("DeleteGroups", 0, {"GroupsNames": [group]}),
         ]
-        for request in self.random.sample(requests, 2):
-            self._send(coordinator, request)
+        for api, version, fields in self.random.sample(requests, 2):
+            self._send(coordinator, api, version, **fields)
 
     def _size_bytes(self) -> int:
         """Return the size of a write. Most are small, and the large ones are near a batch's."""
@@ -208,22 +204,14 @@ class Tenant:
             return int(_BATCH_BYTES * self.random.uniform(0.5, 1.2))
         return int(2 ** self.random.uniform(4, 14))
 
-    def _offsets(self, topic_class: Any) -> list[Any]:  # noqa: ANN401 (kafka-python's classes)
+    def _offsets(self) -> list[Message]:
         """Return the topics of a commit. A large one repeats partitions; each is a record."""
-        partition_class = getattr(topic_class, topic_class.__name__.replace("Topic", "Partition"))
         count, rest = divmod(self._size_bytes(), _LONGEST_METADATA)
         metadata = "m" * (_LONGEST_METADATA if count else rest)
         chosen = self.random.choices(self.partitions, k=count + 1)
+        offset = {"CommittedOffset": 0, "CommittedMetadata": metadata}
         return [
-            topic_class(
-                name=topic,
-                partitions=[
-                    partition_class(
-                        partition_index=number, committed_offset=0, committed_metadata=metadata
-                    )
-                    for _, number in own
-                ],
-            )
+            {"Name": topic, "Partitions": [{"PartitionIndex": n, **offset} for _, n in own]}
             for topic, own in by_key(chosen, lambda partition: partition[0]).items()
         ]
 
@@ -245,22 +233,23 @@ class Tenant:
             )
         )
 
-    def _heartbeat(self, coordinator: BrokerSocket, member: GroupMember) -> None:
-        if not self._is_over():
-            self._succeeded["ConsumerGroupHeartbeat"] += not member.heartbeat(coordinator)
+    def _heartbeat(self, coordinator: BrokerSocket, member: Message) -> None:
+        """Send a member's request (KIP-848), and update it to accept the epoch and assignment."""
+        if self._is_over():
+            return
+        if response := self._send(coordinator, "ConsumerGroupHeartbeat", 1, **member):
+            member.update(response["Assignment"] or {}, MemberEpoch=response["MemberEpoch"])
 
-    def _send(self, coordinator: BrokerSocket, request: Any) -> Any:  # noqa: ANN401 (kafka-python's classes)
+    def _send(
+        self, coordinator: BrokerSocket, api: str, version: int, **fields: object
+    ) -> Message | None:
         """Return the response, or None if it has an error for the request or for a partition."""
-        response = coordinator.send(request)
-        partitions = (p for topic in getattr(response, "topics", ()) for p in topic.partitions)
-        if any(getattr(each, "error_code", 0) for each in (response, *partitions)):
+        response = coordinator.send(api, version, **fields)
+        partitions = (p for topic in response.get("Topics", ()) for p in topic["Partitions"])
+        if any(each.get("ErrorCode") for each in (response, *partitions)):
             return None
-        self._succeeded[request.name.removesuffix("Request")] += 1
+        self._succeeded[api] += 1
         return response
 
 
 _Task = Callable[[Tenant, BrokerSocket, str], None]
-
-
-def _deletion(group: str) -> object:
-    return messages.DeleteGroupsRequest(groups_names=[group], version=0)

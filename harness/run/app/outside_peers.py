@@ -16,7 +16,6 @@ _KAFKA_PORTS = frozenset(
 """Those of Kafka's usual listeners and of the managed services, which may require a certificate."""
 _OTHER_PORTS = frozenset({22, 25, 53, 80, 1433, 1521, 3306, 5432, 5672, 6379, 9042, 9200, 27017})
 """Their usual servers are not asked, because they log or count a request that they cannot read."""
-_API_VERSIONS = 18
 _RESPONSE_S = 1.0
 
 
@@ -29,8 +28,7 @@ def is_kafka(address: Address) -> bool:
             suppress(OSError),
             closing(BrokerSocket(address, security, timeout_s=_RESPONSE_S)) as peer,
         ):
-            # An echo server returns the request, which has the same correlation id.
-            return peer.request(_API_VERSIONS, 0, b"").startswith(b"\0\0\0\0")
+            return not peer.send("ApiVersions", 0)["ErrorCode"]
     return False
 
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.scheduling.targets import ShareCoordinatorOf
-from harness.cluster.protocol.share_groups import parse_description
+from harness.cluster.protocol.share_groups import describe_share_group
 from harness.core.coordinators import SHARE_TOPIC, coordinating_partition
 from harness.core.errors import UsageError
 from harness.history.recorder import Identity, RawRecorder
@@ -17,6 +17,8 @@ from harness.run.scenario_run import ScenarioRun
 from harness.run.share_progress import ShareProgress, configure_share_group
 from tests import scenarios
 from tests.unit.fake_cluster import FakeCluster
+from tests.unit.harness.cluster.test_broker_metadata import CORRELATION
+from tests.unit.harness.cluster.test_broker_metadata import broker as scripted_broker
 from workloads.share_group import ShareGroup
 
 
@@ -98,7 +100,12 @@ def description(error=0):
     group = (
         struct.pack(">h", error) + b"\0" + text("g") + text("Stable") + bytes(8) + text("simple")
     )
-    return b"\0" + bytes(4) + b"\x02" + group + b"\x02" + member
+    return b"\0" + bytes(4) + b"\x02" + group + b"\x02" + member + bytes(4) + b"\0\0"
+
+
+def parse_description(body):
+    with scripted_broker(struct.pack(">ii", 4 + len(body), CORRELATION) + body) as port:
+        return describe_share_group(("127.0.0.1", port), {}, "g", timeout_s=10)
 
 
 def test_a_description_has_the_partitions_of_each_client():
@@ -106,8 +113,7 @@ def test_a_description_has_the_partitions_of_each_client():
 
     assert (described.state, described.members) == ("STABLE", {"member-200": [0, 1]})
     assert parse_description(description(error=16)) is None
-    with pytest.raises(struct.error):
-        parse_description(description()[:-9])
+    assert parse_description(description()[:-9]) is None
 
 
 def test_the_run_records_the_limits_that_the_cluster_really_has(tmp_path):

@@ -9,6 +9,7 @@ from contextlib import closing, contextmanager
 import pytest
 
 from harness.cluster.protocol.broker_metadata import BrokerMetadata
+from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.view import PartitionState
 
 OLD, NEW = (0, 10, 2), (4, 3)
@@ -90,3 +91,19 @@ def test_an_unreachable_broker_gives_none() -> None:
 
     assert BrokerMetadata(("127.0.0.1", port), NEW, timeout_s=10).partitions() is None
     assert BrokerMetadata(None, NEW, timeout_s=10).partitions() is None
+
+
+@pytest.mark.parametrize(
+    ("fields", "name"),
+    [
+        ({"AllowAutoTopicCreation": False}, "AllowAutoTopicCreation"),
+        ({"Topics": [{"Name": "orders"}, {"name": "orders"}]}, "name"),
+    ],
+)
+def test_a_field_that_the_version_lacks_is_rejected(fields: dict[str, object], name: str) -> None:
+    with (
+        broker() as port,
+        closing(BrokerSocket(("127.0.0.1", port), {}, timeout_s=10)) as connection,
+        pytest.raises(TypeError, match=f"has no field {name} "),
+    ):
+        connection.send("Metadata", 1, **fields)

@@ -101,7 +101,7 @@ def test_a_broker_without_a_published_port_has_no_clients_to_cut_off() -> None:
 @pytest.mark.parametrize(
     ("said", "answer"),
     [
-        (struct.pack(">iih", 6, 0x6B63, 0), Answer.ANSWERED),
+        (struct.pack(">iihi", 10, 0x6B63, 0, 0), Answer.ANSWERED),
         (b"", Answer.REFUSED),
         (None, Answer.SILENT),
     ],

@@ -114,7 +114,7 @@ def broker(made: Security, mechanism: str) -> Iterator[int]:
                         error, told = _judge(said[4:], server_side)
                         body = struct.pack(">hhi", error, -1, len(told)) + told
                     else:
-                        body = b"welcome"
+                        body = struct.pack(">hi", 0, 0)
                     answer = struct.pack(">i", correlation) + body
                     connection.sendall(struct.pack(">i", len(answer)) + answer)
 
@@ -188,7 +188,7 @@ def test_the_right_password_is_accepted(secured: Security, mechanism: str, passw
     with broker(secured, mechanism) as port:
         if password == PASSWORD:
             connection = BrokerSocket(("127.0.0.1", port), settings, timeout_s=60)
-            assert connection.request(3, 1, b"") == b"welcome"
+            assert connection.send("ApiVersions", 0) == {"ErrorCode": 0, "ApiKeys": []}
             connection.close()
         else:
             with pytest.raises(ConnectionRefusedError, match="error code 58"):
@@ -199,7 +199,7 @@ def test_a_tls_broker_does_not_respond_to_plaintext(secured: Security) -> None:
     with broker(secured, "PLAIN") as port:
         connection = BrokerSocket(("127.0.0.1", port), {}, timeout_s=60)
         with contextlib.closing(connection), pytest.raises(OSError, match=r".*"):
-            connection.request(18, 0, b"")
+            connection.send("ApiVersions", 0)
 
 
 def test_a_compose_file_is_shown_without_the_secrets_in_it() -> None:
