@@ -10,6 +10,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.support.progress import Say
 from harness.core.wait import wait_until
 from harness.security.access import Access
+from harness.security.oauth import check_token_endpoint
 
 _CONNECT_TIMEOUT_S = 30.0
 
@@ -30,6 +31,7 @@ class OutsideCluster(AgentlessCluster):
 
     def __init__(self, spec: ClusterSpec, folder: Path) -> None:
         access = Access(str(spec.bootstrap), spec.client_config)
+        check_token_endpoint(access.security())
         super().__init__(spec, folder, access=access, admin_access=access)
         self._addresses: Mapping[int, Address] = {}
 

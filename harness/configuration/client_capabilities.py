@@ -22,6 +22,7 @@ from harness.core.version import numbers
 from harness.core.workload import WORKLOADS, Workload, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 from harness.parsers.client_overrides import FLAG_OF_PRODUCER_KEY, reject_keys_except
+from harness.security import oauth
 from harness.security.access import Access, has_client_tls
 
 _LOG = logging.getLogger(__name__)
@@ -30,6 +31,8 @@ _TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
 _JAVA_BATCH_BYTES = 16_384
 """Java's default. It reserves `batch.size` of `buffer.memory` for every batch, so only 33 batches
 of librdkafka's default size fit. With more in flight, it sends one record per batch."""
+_FIRST_WITH_OAUTH = {"java": (3, 4), "librdkafka": (1, 9)}
+"""The first releases that fetch tokens with the settings that they get from the harness."""
 
 
 class Unsupported(UsageError):
@@ -151,6 +154,9 @@ def check_capabilities(scenario: Scenario) -> None:
             f"Each client of {client} has its own process: leave out --clients-per-process.",
             "--clients-per-process",
         )
+    mechanism = Access("", scenario.cluster.client_config).security().get("sasl.mechanism")
+    if client is not None and mechanism == oauth.MECHANISM:
+        _check_oauth(client)
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()
@@ -164,8 +170,6 @@ def check_capabilities(scenario: Scenario) -> None:
             f"{', '.join(adapter.codecs)}.",
             "--compression",
         )
-    security = Access("", scenario.cluster.client_config).security()
-    mechanism = security.get("sasl.mechanism")
     if mechanism is None and scenario.cluster.security.startswith("sasl"):
         mechanism = scenario.cluster.sasl.upper()
     other_workload = f"choose another --workload than {WORKLOADS.name_of(workload)}"
@@ -180,6 +184,18 @@ def check_capabilities(scenario: Scenario) -> None:
     ):  # fmt: skip
         if is_needed and not is_supported:
             raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
+
+
+def _check_oauth(client: ClientLibrary) -> None:
+    if client.adapter is not None:
+        raise Unsupported(
+            f"The adapter for {client.kind} cannot log in with OAUTHBEARER: use --client java or "
+            "the built-in librdkafka, or a listener with SCRAM, PLAIN or client certificates."
+        )
+    if (first := _FIRST_WITH_OAUTH.get(client.kind)) and _is_before(client, first):
+        raise Unsupported(
+            f"{client} cannot log in with OAUTHBEARER: use {first[0]}.{first[1]} or later."
+        )
 
 
 def _check_group(workload: Workload, client: ClientLibrary, adapter: Adapter) -> None:

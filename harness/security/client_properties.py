@@ -8,17 +8,33 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from harness.core.errors import UsageError
+from harness.core.secrets.masking import MASKS
 from harness.core.support.input_limits import read_limited
 from harness.core.support.user_text import text_of
-from harness.security.jaas import parse_login
+from harness.security import oauth
+from harness.security.jaas import Login, parse_login
 
 Config = dict[str, str]
 
 _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
-_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
+_MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", oauth.MECHANISM)
 _SUPPORTED = f"use {', '.join(_MECHANISMS)} or a client certificate"
+_OAUTH_MODULE = "OAuthBearerLoginModule"
+_MECHANISM_OF_MODULE = {
+    "PlainLoginModule": "PLAIN", "ScramLoginModule": "", _OAUTH_MODULE: oauth.MECHANISM,
+}  # fmt: skip
+_JAVA_OAUTH = "sasl.oauthbearer.client.credentials"
+_OAUTH_NAMES = {
+    oauth.ENDPOINT: (oauth.ENDPOINT, ("oauth.token.endpoint.uri",)),
+    oauth.CLIENT_ID: (f"{_JAVA_OAUTH}.client.id", ("clientId", "oauth.client.id")),
+    oauth.SECRET: (f"{_JAVA_OAUTH}.client.secret", ("clientSecret", "oauth.client.secret")),
+    oauth.SCOPE: (oauth.SCOPE, ("scope", "oauth.scope")),
+}
+"""For each key of librdkafka: Java's key, and the JAAS options of Kafka and of Strimzi."""
+_EXTENSION_OPTION = re.compile(r"(?:extension_|oauth\.sasl\.extension\.)(.*)")
 _HOST_NAME_CHECK = "ssl.endpoint.identification.algorithm"
 _VERIFICATION = "enable.ssl.certificate.verification"
 _KEY_NAME = re.compile(r"[a-z][a-z0-9_-]*(\.[\w-]+)+|[a-z_]{1,20}", re.ASCII)
@@ -185,15 +201,17 @@ def _not_one_of(value: str, choices: tuple[str, ...]) -> str:
 def _sasl(file: _File) -> Config:
     key = file.first_set("sasl.mechanism", "sasl.mechanisms") or "sasl.mechanism"
     mechanism = (file.get(key) or "").upper()
-    if any(re.search(r"(?i)AWS_MSK_IAM|amazon\.msk\.auth", each) for each in file.values.values()):
-        raise UsageError(
-            f"{file.path} uses MSK's IAM login, which is not supported. Enable SASL/SCRAM or TLS "
-            "client certificates on the cluster, as MSK allows beside IAM, and use that listener."
-        )
+    _reject_host_bound_login(file, mechanism)
     if mechanism and mechanism not in _MECHANISMS:
         raise file.error(key, _not_one_of(mechanism, _MECHANISMS))
-    if jaas := file.get("sasl.jaas.config"):
-        mechanism, username, password = _login(file, jaas, mechanism)
+    if login := _login(file):
+        mechanism = mechanism or _MECHANISM_OF_MODULE[login.module]
+        if (login.module == _OAUTH_MODULE) != (mechanism == oauth.MECHANISM):
+            raise file.error("sasl.jaas.config", f"uses {login.module} for {mechanism}")
+    if mechanism == oauth.MECHANISM:
+        return _oauth(file, login.options if login else {})
+    if login:
+        username, password = login.options.get("username"), login.options.get("password")
     else:
         username, password = file.get("sasl.username"), file.get("sasl.password")
     if not username or not password:
@@ -206,20 +224,83 @@ def _sasl(file: _File) -> Config:
     return {"sasl.mechanism": mechanism, "sasl.username": username, "sasl.password": password}
 
 
-def _login(file: _File, jaas: str, mechanism: str) -> tuple[str, str | None, str | None]:
-    """Return the mechanism, username and password of a `sasl.jaas.config`."""
+def _reject_host_bound_login(file: _File, mechanism: str) -> None:
+    values = "\n".join(file.values.values())
+    is_kerberos_by_default = not mechanism and any("sasl.kerberos." in key for key in file.values)
+    if re.search(r"(?i)AWS_MSK_IAM|amazon\.msk\.auth", values):
+        login, proof = "MSK's IAM login", "signature"
+        remedy = "Enable SASL/SCRAM or TLS client certificates, as MSK allows beside IAM"
+    elif mechanism == "GSSAPI" or "Krb5LoginModule" in values or is_kerberos_by_default:
+        login, proof = "Kerberos (GSSAPI)", "ticket"
+        remedy = "Enable a listener with SCRAM, PLAIN, OAUTHBEARER or TLS client certificates"
+    else:
+        return
+    raise UsageError(
+        f"{file.path} uses {login}, which cannot work: its {proof} names the host that the client "
+        f"dialled, and a run's clients connect through a gateway on the loopback. {remedy}, and "
+        "use that listener."
+    )
+
+
+def _login(file: _File) -> Login | None:
+    if not (jaas := file.get("sasl.jaas.config")):
+        return None
     try:
         login = parse_login(jaas)
     except ValueError as error:
         raise file.error("sasl.jaas.config", str(error)) from None
-    if login.module not in ("PlainLoginModule", "ScramLoginModule"):
-        problem = f"uses neither PlainLoginModule nor ScramLoginModule: {_SUPPORTED}"
+    if login.module not in _MECHANISM_OF_MODULE:
+        problem = f"uses none of {', '.join(_MECHANISM_OF_MODULE)}: {_SUPPORTED}"
         raise file.error("sasl.jaas.config", problem)
     if login.options.get("tokenauth", "").lower() == "true":
         raise file.error("sasl.jaas.config", f"uses a delegation token: {_SUPPORTED}")
-    if login.module == "PlainLoginModule":
-        mechanism = mechanism or "PLAIN"
-    return mechanism, login.options.get("username"), login.options.get("password")
+    return login
+
+
+def _oauth(file: _File, options: Config) -> Config:
+    """Return the settings of a login with client credentials. A key overrides a JAAS option."""
+    config = {"sasl.mechanism": oauth.MECHANISM, oauth.METHOD: "oidc"}
+    for key, (java_key, option_names) in _OAUTH_NAMES.items():
+        name = file.first_set(key, java_key)
+        values = [file.get(name)] if name else map(options.get, option_names)
+        if value := next(filter(None, values), None):
+            config[key] = value
+    if missing := [k for k in (oauth.ENDPOINT, oauth.CLIENT_ID, oauth.SECRET) if k not in config]:
+        raise UsageError(
+            f"{file.path} uses OAUTHBEARER, which works only with a token endpoint, a client id "
+            f"and a secret: set {', '.join(missing)}. The id and the secret may also be clientId "
+            "and clientSecret in sasl.jaas.config."
+        )
+    MASKS.add(oauth.SECRET, config[oauth.SECRET])
+    if not _is_web_url(config[oauth.ENDPOINT]):
+        raise file.error(oauth.ENDPOINT, "must be an http:// or https:// URL without a password")
+    if "oauth.audience" in options:
+        raise file.error("sasl.jaas.config", "sets oauth.audience, which librdkafka cannot send")
+    # These two only choose the login that is used here anyway.
+    file.get(oauth.METHOD), file.get("sasl.login.callback.handler.class")
+    return config | _extensions(file, options)
+
+
+def _is_web_url(text: str) -> bool:
+    try:
+        url = urlsplit(text)
+        has_address = bool((url.hostname or "").encode("idna")) and url.port != 0
+    except ValueError:
+        return False
+    return has_address and url.username is None and bool(re.fullmatch(r"https?://[!-~]+", text))
+
+
+def _extensions(file: _File, options: Config) -> Config:
+    named = {m[1]: v for name, v in options.items() if (m := _EXTENSION_OPTION.fullmatch(name))}
+    listed = ",".join(re.sub(r"[,\\]", r"\\\g<0>", "=".join(pair)) for pair in named.items())
+    config = {oauth.EXTENSIONS: file.get(oauth.EXTENSIONS) or listed}
+    for name, value in oauth.extensions_of(config).items():
+        if name == "auth" or not re.fullmatch(r"[A-Za-z]+=[ -~]+", f"{name}={value}"):
+            raise UsageError(
+                f"{file.path} has an invalid SASL extension: each needs a name of letters, other "
+                "than auth, and a value in ASCII."
+            )
+    return config if config[oauth.EXTENSIONS] else {}
 
 
 def _trust(file: _File) -> Config:

@@ -1,9 +1,10 @@
-"""Read and write the `sasl.jaas.config` of PLAIN and SCRAM clients.
+"""Read and write the `sasl.jaas.config` of PLAIN, SCRAM and OAUTHBEARER clients.
 
 Source: Kafka's JaasConfig, which reads the value with java.io.StreamTokenizer.
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 _TOKEN = re.compile(
@@ -45,10 +46,13 @@ def parse_login(text: str) -> Login:
 def format_login(mechanism: str, username: str, password: str) -> str:
     """Return the `sasl.jaas.config` for a PLAIN or SCRAM user."""
     module = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
-    return (
-        f"org.apache.kafka.common.security.{module}LoginModule required "
-        f"username={_quoted(username)} password={_quoted(password)};"
-    )
+    return format_module(module, {"username": username, "password": password})
+
+
+def format_module(module: str, options: Mapping[str, str]) -> str:
+    """Return the `sasl.jaas.config` for one of Kafka's login modules, such as `plain.Plain`."""
+    text = " ".join(f"{name}={_quoted(value)}" for name, value in options.items())
+    return f"org.apache.kafka.common.security.{module}LoginModule required {text};"
 
 
 def _tokens(text: str) -> list[tuple[str, str]]:

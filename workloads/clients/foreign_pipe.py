@@ -20,7 +20,8 @@ from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.clients.producer_settings import GUARANTEE_KEYS
 from harness.core.errors import EnvironmentBroken
 from harness.processes.stacks import DUMP_S, request_dump
-from harness.security.jaas import format_login
+from harness.security import oauth
+from harness.security.jaas import format_login, format_module
 
 RESPONSE_S = 60.0
 """Timeout of a request that should return immediately."""
@@ -38,6 +39,7 @@ _JAVA_NAMES = {
     AUTOMATIC: None,
     "sasl.username": None,
     "sasl.password": None,
+    **dict.fromkeys((oauth.METHOD, oauth.CLIENT_ID, oauth.SECRET, oauth.SCOPE, oauth.EXTENSIONS)),
     "socket.timeout.ms": None,
     "topic.metadata.refresh.interval.ms": "metadata.max.age.ms",
     "topic.metadata.refresh.fast.interval.ms": None,
@@ -80,7 +82,7 @@ def kafka_config(config: Mapping[str, Any]) -> dict[str, str]:
         java_name = _JAVA_NAMES.get(name, name)
         if java_name is not None:
             properties[java_name] = _property_text(value)
-    properties |= _ssl_properties(config)
+    properties |= _ssl_properties(config) | _oauth_properties(config)
     if {"delivery.timeout.ms", "request.timeout.ms", "linger.ms"} <= properties.keys():
         # Java, unlike librdkafka, refuses a request timeout that outlasts the delivery timeout. A
         # short transaction timeout shortens the latter.
@@ -106,6 +108,20 @@ def _ssl_properties(config: Mapping[str, Any]) -> dict[str, str]:
     if config.get("ssl.endpoint.identification.algorithm") == "none":
         properties["ssl.endpoint.identification.algorithm"] = ""
     return properties
+
+
+def _oauth_properties(config: Mapping[str, Any]) -> dict[str, str]:
+    """Return the Java properties of a login with a client id and secret (KIP-768)."""
+    if oauth.CLIENT_ID not in config:
+        return {}
+    keys = {"clientId": oauth.CLIENT_ID, "clientSecret": oauth.SECRET, "scope": oauth.SCOPE}
+    options = {option: config[key] for option, key in keys.items() if key in config}
+    options |= {f"extension_{name}": value for name, value in oauth.extensions_of(config).items()}
+    handler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler"
+    return {
+        "sasl.jaas.config": format_module("oauthbearer.OAuthBearer", options),
+        "sasl.login.callback.handler.class": handler,
+    }
 
 
 def _property_text(value: object) -> str:

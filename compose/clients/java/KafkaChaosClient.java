@@ -245,6 +245,11 @@ public final class KafkaChaosClient {
     private void open(JsonNode request) {
         Properties config = new Properties();
         request.path("config").fields().forEachRemaining(e -> config.put(e.getKey(), e.getValue().asText()));
+        String tokenEndpoint = request.path("config").path("sasl.oauthbearer.token.endpoint.url").asText();
+        if (!tokenEndpoint.isEmpty()) {
+            // Kafka 4 contacts only the endpoints that this property lists.
+            System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", tokenEndpoint);
+        }
         tellsPositions = request.path("positions").asBoolean();
         if (request.path("kind").asText().equals("producer")) {
             config.putIfAbsent("max.block.ms", "10000");

@@ -13,6 +13,7 @@ from harness.core.cluster import Address
 from harness.gateway.codec import Message, Undecodable
 from harness.gateway.definitions import Field
 from harness.provision.message_definitions import codec
+from harness.security import oauth
 from harness.security.tls import tls_context
 
 _CLIENT_ID = "kafka-chaos"
@@ -64,7 +65,6 @@ class BrokerSocket:
 
     def _authenticate(self, security: Mapping[str, str]) -> None:
         mechanism = security.get("sasl.mechanism", "PLAIN")
-        user, password = security["sasl.username"], security["sasl.password"]
 
         def accepted(response: Message) -> Message:
             if code := response["ErrorCode"]:
@@ -75,6 +75,12 @@ class BrokerSocket:
             return bytes(accepted(self.send("SaslAuthenticate", 0, AuthBytes=token))["AuthBytes"])
 
         accepted(self.send("SaslHandshake", 1, Mechanism=mechanism))
+        if mechanism == oauth.MECHANISM:
+            # A broker rejects a token with a challenge, and without an error code (RFC 7628).
+            if exchange(oauth.first_message(security)):
+                raise ConnectionRefusedError("The broker rejected the OAuth token.")
+            return
+        user, password = security["sasl.username"], security["sasl.password"]
         if mechanism == "PLAIN":
             exchange(f"\0{user}\0{password}".encode())
             return

@@ -6,12 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from harness.cluster.protocol import kafka_python_classes  # noqa: F401
+from harness.cluster.protocol.kafka_python_classes import AbstractTokenProvider
 from harness.core.app.traffic import Membership
 from harness.core.changes import FeatureLevels, Reading, Voter
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.kafka.uuids import uuid_text
 from harness.core.view import Partition
+from harness.security import oauth
 from harness.security.access import Access
 from harness.security.tls import verifying_context
 
@@ -253,7 +254,9 @@ def client_config(access: Access) -> dict[str, Any]:
         "bootstrap_timeout_ms": _TIMEOUT_MS,
         "security_protocol": protocol,
     }
-    if protocol.startswith("SASL"):
+    if security.get("sasl.mechanism") == oauth.MECHANISM:
+        config |= {"sasl_mechanism": oauth.MECHANISM, "sasl_oauth_token_provider": _Token(security)}
+    elif protocol.startswith("SASL"):
         config |= {
             "sasl_mechanism": security["sasl.mechanism"],
             "sasl_plain_username": security["sasl.username"],
@@ -262,3 +265,16 @@ def client_config(access: Access) -> dict[str, Any]:
     if protocol.endswith("SSL"):
         config["ssl_context"] = verifying_context(security)
     return config
+
+
+class _Token(AbstractTokenProvider):  # type: ignore[misc]  # kafka-python has no annotations
+    """One token for a short-lived client, fetched at once so that a refusal reaches the caller."""
+
+    def __init__(self, security: Mapping[str, str]) -> None:
+        self._token, self._extensions = oauth.access_token(security), oauth.extensions_of(security)
+
+    def token(self) -> str:
+        return self._token
+
+    def extensions(self) -> dict[str, str]:
+        return self._extensions

@@ -114,9 +114,9 @@ def test_jaas_options(tmp_path, options, password):
         (SASL, "uses SASL without credentials"),
         (f"{SASL}sasl.jaas.config={SCRAM} required password=hush;", "without credentials"),
         (f'{SASL}sasl.jaas.config={SCRAM} required password="hush;', "quote that is not closed"),
-        (f"{SASL}sasl.jaas.config=a.Krb5LoginModule required p=hush;", "neither PlainLoginModule"),
+        (f"{SASL}sasl.jaas.config=a.LdapLoginModule required p=hush;", "none of PlainLoginModule"),
         (f"{SASL}sasl.mechanism=NTLM", "is NTLM; it must be one of PLAIN, SCRAM"),
-        (f"{SASL}sasl.mechanism=OAUTHBEARER", "is OAUTHBEARER; it must be one of PLAIN, SCRAM"),
+        (f"{SASL}sasl.mechanism=OAUTHBEARER", "works only with a token endpoint"),
         (f"{SASL}config.providers=env\nsasl.password=${{env:hush}}", "uses a config provider"),
         ("security.protocol=SASL_SSL\nsasl.username=a\nsasl.password=hush", "default is GSSAPI"),
         ("sasl.password=C:\\users\\hush", "escape"),
@@ -190,5 +190,18 @@ def test_stored_access_settings_hold_no_secret(tmp_path: Path) -> None:
 def test_an_iam_login_is_refused_with_what_to_enable(tmp_path, login):
     (path := tmp_path / "msk.properties").write_text(f"security.protocol=SASL_SSL\n{login}")
 
-    with pytest.raises(UsageError, match="Enable SASL/SCRAM or TLS client certificates"):
+    with pytest.raises(UsageError, match=r"signature names the host.*Enable SASL/SCRAM or TLS"):
         read_client_properties(path)
+
+
+@pytest.mark.parametrize(
+    "login",
+    [
+        "sasl.mechanism=gssapi",
+        "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true;",
+        "sasl.kerberos.service.name=kafka",
+    ],
+)
+def test_kerberos_is_refused_with_the_reason_and_what_to_enable(tmp_path, login):
+    with pytest.raises(UsageError, match=r"ticket names the host.*SCRAM, PLAIN, OAUTHBEARER"):
+        read(tmp_path, "security.protocol=SASL_SSL", login)
