@@ -21,8 +21,17 @@ def exit_unless_delivered(error: object, _message: object) -> None:
         sys.exit(f"An invoice was not delivered: {error}")
 
 
+def cluster_settings() -> dict[str, str]:
+    settings = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+    # On a secured cluster, KAFKA_SASL_USERNAME is sasl.username, and so on.
+    for name, value in os.environ.items():
+        if name.startswith(("KAFKA_SECURITY_", "KAFKA_SASL_", "KAFKA_SSL_")):
+            settings[name.removeprefix("KAFKA_").lower().replace("_", ".")] = value
+    return settings
+
+
 def main() -> None:
-    cluster = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+    cluster = cluster_settings()
     producer = Producer({**cluster, "enable.idempotence": True})
     consumer = Consumer(
         {

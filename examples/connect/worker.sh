@@ -40,6 +40,19 @@ register() {
 }
 [ "$APP_INSTANCE" != 0 ] || [ -e "$APP_STATE_ROOT/registered" ] || register &
 
+# On a secured cluster, the worker and each kind of its connectors' clients need the same settings.
+security() {
+  [ -z "${KAFKA_CLIENT_PROPERTIES:-}" ] || for prefix in '' producer. consumer. admin.; do
+    sed "s/^[a-z]/$prefix&/" "$KAFKA_CLIENT_PROPERTIES"
+    echo
+  done
+}
+
+# The settings arrive on stdin, because a password in $APP_STATE_DIR would be stored with the run.
 exec java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC \
+  -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="${KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL:-}" \
   -cp "$here/target/dependency/*" \
-  org.apache.kafka.connect.cli.ConnectDistributed "$APP_STATE_DIR/worker.properties"
+  org.apache.kafka.connect.cli.ConnectDistributed /dev/stdin <<EOF
+$(security)
+$(cat "$APP_STATE_DIR/worker.properties")
+EOF

@@ -4,6 +4,7 @@ app-setup: mvn -q -f examples/flink compile dependency:copy-dependencies
 # A killed JVM leaves Flink's temporary files behind.
 app: >-
   java -Xmx512m -XX:TieredStopAtLevel=1 -Djava.io.tmpdir="$APP_STATE_DIR"
+  -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="$KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL"
   -cp 'examples/flink/target/classes:examples/flink/target/dependency/*' -Duser.timezone=UTC
   Revenue "${VARIANT:-restore}"
 app-instances: 1

@@ -16,6 +16,10 @@ from pyspark.sql import functions as F
 import kafka_chaos
 
 HERE = Path(__file__).resolve().parent
+# With OAUTHBEARER, Kafka's Java client calls only the token endpoints that this property lists.
+ALLOWED_URLS = (
+    '-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="$KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL"'
+)
 
 
 @kafka_chaos.checker("wrong-count", one="count is wrong", many="counts are wrong")
@@ -40,7 +44,7 @@ def main() -> int:
     result = kafka_chaos.run(
         # Otherwise each killed instance would leave a copy of RocksDB's library in /tmp.
         app=f'ROCKSDB_SHAREDLIB_DIR="$APP_STATE_DIR" java -Xmx192m -XX:TieredStopAtLevel=1 '
-        f"-cp {classpath} Counts {arguments.processing_guarantee}",
+        f"{ALLOWED_URLS} -cp {classpath} Counts {arguments.processing_guarantee}",
         app_input="orders",
         app_output="counts",
         guarantee="exactly-once",

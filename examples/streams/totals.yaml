@@ -3,6 +3,7 @@
 app-setup: mvn -q -f examples/streams compile dependency:copy-dependencies
 app: >-
   ROCKSDB_SHAREDLIB_DIR="$APP_STATE_DIR" java -Xmx192m -XX:TieredStopAtLevel=1
+  -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="$KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL"
   -cp 'examples/streams/target/classes:examples/streams/target/dependency/*'
   Totals "${VARIANT:-exactly_once_v2}"
 app-stuck-after: 40s

@@ -3,6 +3,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Comparator;
 import java.util.Optional;
+import java.util.Properties;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.table.api.TableEnvironment;
 
@@ -23,7 +24,7 @@ public final class Revenue {
 
         var tables = TableEnvironment.create(settings);
         var kafka = "'connector' = 'kafka', 'format' = 'json', 'properties.bootstrap.servers' = '%s'"
-            .formatted(System.getenv("KAFKA_BOOTSTRAP_SERVERS"));
+            .formatted(System.getenv("KAFKA_BOOTSTRAP_SERVERS")) + securityOptions();
         tables.executeSql("""
             CREATE TABLE orders (
               region STRING, cents BIGINT, at_ms BIGINT,
@@ -47,6 +48,21 @@ public final class Revenue {
             // The service manager restarts a failed job.
             Runtime.getRuntime().halt(1);
         }
+    }
+
+    /** Returns the client settings of a secured cluster as further table options. */
+    private static String securityOptions() throws IOException {
+        var properties = new Properties();
+        var security = System.getenv("KAFKA_CLIENT_PROPERTIES");
+        if (security != null) {
+            try (var file = Files.newInputStream(Path.of(security))) {
+                properties.load(file);
+            }
+        }
+        var options = new StringBuilder();
+        properties.forEach((key, value) ->
+            options.append(", 'properties.%s' = '%s'".formatted(key, value.toString().replace("'", "''"))));
+        return options.toString();
     }
 
     /** Returns the newest complete checkpoint of any earlier job. A restored job continues their numbers. */

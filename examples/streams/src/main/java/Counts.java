@@ -1,3 +1,5 @@
+import java.io.FileInputStream;
+import java.io.IOException;
 import java.util.Map;
 import java.util.Properties;
 import org.apache.kafka.common.serialization.Serdes;
@@ -6,8 +8,15 @@ import org.apache.kafka.streams.StreamsBuilder;
 
 /** Counts the orders of each key. An output is the count, a space, and the latest order. */
 public final class Counts {
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         var properties = new Properties();
+        // Only a secured cluster has this file.
+        var security = System.getenv("KAFKA_CLIENT_PROPERTIES");
+        if (security != null) {
+            try (var file = new FileInputStream(security)) {
+                properties.load(file);
+            }
+        }
         properties.putAll(Map.of(
             "application.id", "counts",
             "bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"),

@@ -1,3 +1,5 @@
+import java.io.FileInputStream;
+import java.io.IOException;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Properties;
@@ -13,8 +15,15 @@ import org.apache.kafka.streams.kstream.WindowedSerdes;
 public final class Totals {
     private static final Duration WINDOW = Duration.ofMinutes(1);
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws IOException {
         var properties = new Properties();
+        // Only a secured cluster has this file.
+        var security = System.getenv("KAFKA_CLIENT_PROPERTIES");
+        if (security != null) {
+            try (var file = new FileInputStream(security)) {
+                properties.load(file);
+            }
+        }
         properties.putAll(Map.of(
             "application.id", "totals",
             "bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"),
