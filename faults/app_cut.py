@@ -18,8 +18,7 @@ class AppCut(ProgramRuleFault):
 
     Evidence: the proxy journals each connection, and the program connects again.
 
-    Limits: the program is recognised only in Docker and without TLS. A new connection is accepted,
-    and closed after its first request.
+    Limits: a new connection is accepted, and closed after its first request.
     """
 
     traits: ClassVar[FaultTraits] = app_traits(

@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from typing import ClassVar, Literal
 
 from faults.support.app_instances import AppFault, app_traits, application_of, occurs, take_down
-from faults.support.program_rule import ProgramRule, needs_requests
+from faults.support.program_rule import ProgramRule
+from faults.support.request_proxy import journal_of, release
 from faults.support.request_selection import MAX_MS
 from harness.core.app.model import INSTANCES, Application
 from harness.core.app.needs import longer_than_commit_s
@@ -80,9 +81,9 @@ class AppKill(AppFault):
     Evidence: no process of the instance is left, and the proxy journals the response. After
     healing, the instance runs.
 
-    Limits: requests are seen only in Docker and without TLS. With `auto`, a program that does not
-    send the request within 12 s is killed anyway. A named request must come within 70 s.
-    Both waits are longer if the program has been seen to commit less often.
+    Limits: with `auto`, a program that does not send the request within 12 s is killed anyway. A
+    named request must come within 70 s. Both waits are longer if the program has been seen to
+    commit less often.
 
     Attributes:
         after: `OffsetCommit`, `Produce`, `TxnOffsetCommit`, `EndTxn`, `auto`, or `nothing` to kill
@@ -119,9 +120,10 @@ class AppKill(AppFault):
         return self.before or (None if self.after in ("auto", "nothing") else self.after)
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
+        del cluster
         if self.instance is not None and (self._api or self.backlog_s or self.every_instance):
             return "This app_kill kills every instance: leave out instance."
-        return needs_requests("app_kill", cluster) if self._api else None
+        return None
 
     def inject(self, cluster: Cluster, victims: Sequence[Broker]) -> Evidence:
         del victims
@@ -157,7 +159,7 @@ class AppKill(AppFault):
                 raise
             return take_down(cluster, cluster.fault_state.get(INSTANCES, chosen))
         finally:
-            _release(cluster, rule)
+            _release(cluster)
         app.tally[f"missed {trigger}"] += not is_hit
         is_missed = not is_hit and self._api is not None
         return replace(
@@ -172,7 +174,7 @@ class AppKill(AppFault):
             return _HELD_WRITES
         if self._api:
             return _CutOff((self._api,), is_before=self.before is not None)
-        if self.after == "nothing" or self.instance is not None or not app.routes.ports:
+        if self.after == "nothing" or self.instance is not None:
             return None
         spec = app.spec
         ordered = _TURNS if spec.guarantee == "at-least-once" else (_TURNS[-1], *_TURNS[:-1])
@@ -194,7 +196,7 @@ def _hold_writes(cluster: Cluster, limit_s: float) -> dict[str, object]:
     app, rule = application_of(cluster), _HELD_WRITES.rule
     app.await_members()
     rule.inject(cluster, cluster.brokers)
-    if not occurs(app, lambda: rule.blocked(cluster, cluster.brokers), limit_s, "a write"):
+    if not occurs(app, lambda: (journal_of(cluster) or {}).get("blocked"), limit_s, "a write"):
         return {}
     begin_s, hold_s = time.monotonic(), longer_than_commit_s(app.commit_s)
     app.hold_inputs()
@@ -214,8 +216,7 @@ def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: floa
     down_ns = time.monotonic_ns()
     pause(backlog_s, app.stop)
     try:
-        if app.routes.ports:
-            rule.inject(cluster, cluster.brokers)
+        rule.inject(cluster, cluster.brokers)
         for number in numbers:
             app.instances.start(number)
         has_begun = occurs(
@@ -224,8 +225,7 @@ def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: floa
         )  # fmt: skip
         evidence = take_down(cluster, numbers)
     finally:
-        if app.routes.ports:
-            _release(cluster, rule)
+        _release(cluster)
     return replace(
         evidence,
         observed=evidence.observed and has_begun,
@@ -233,7 +233,7 @@ def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: floa
     )
 
 
-def _release(cluster: Cluster, rule: ProgramRule) -> None:
+def _release(cluster: Cluster) -> None:
     # If this fails, the agent releases the proxy when the lease ends.
     with suppress(ClusterBroken):
-        rule.release(cluster, cluster.brokers)
+        release(cluster)

@@ -14,11 +14,11 @@ from faults.support.app_instances import (
     await_takeover,
     has_state,
 )
-from faults.support.program_rule import ProgramRule, needs_requests
+from faults.support.program_rule import ProgramRule
+from faults.support.request_proxy import release
 from faults.support.request_selection import MAX_MS
 from harness.core.app.model import INSTANCES, Application
 from harness.core.cluster import Broker, Nodes
-from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.kafka.apis import api_key
@@ -48,7 +48,7 @@ class AppPause(AppFault):
         takeover_s: the longest wait for the takeover. Raise it above a session timeout of more than
             45 s.
         at: `read` freezes it 0.1 s after it has got records, and `write` while it awaits the
-            response to a Produce request, or else to a commit. That needs Docker and no TLS.
+            response to a Produce request, or else to a commit.
         evicts: remove the dynamic members from their groups, instead of waiting for the timeout.
     """
 
@@ -64,9 +64,6 @@ class AppPause(AppFault):
         AppFault.__post_init__(self)
         if self.takeover_s < 0:
             raise UsageError(f"takeover_s must be 0 or more, not {self.takeover_s:g}.")
-
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        return needs_requests("app_pause", cluster) if self.at != "any" or self.evicts else None
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
@@ -87,7 +84,7 @@ class AppPause(AppFault):
 
     def _freeze(self, cluster: Nodes, app: Application, number: int) -> None:
         """The sender of a request is not known, so all instances are brought to the moment."""
-        sent = app.traffic().requests if self.at != "any" and app.routes.ports else {}
+        sent = app.traffic().requests if self.at != "any" else {}
         api = next((api for api in _APIS.get(self.at, ()) if api in sent), None)
         if api is None:
             app.instances.signal(number, "SIGSTOP")
@@ -100,7 +97,7 @@ class AppPause(AppFault):
             if self.at == "write":
                 app.instances.signal(number, "SIGSTOP")
         finally:
-            rule.release(cluster, cluster.brokers)
+            release(cluster)
         if self.at == "read":
             pause(_READ_S, app.stop)
             app.instances.signal(number, "SIGSTOP")

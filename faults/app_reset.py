@@ -11,6 +11,7 @@ from harness.core.cluster import Broker, Nodes
 from harness.core.errors import NotInjected, WaitTimeout
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.proxy_rule import GatewayRule
 from harness.core.wait import wait_until
 
 _CONNECTED_S = 30.0
@@ -21,15 +22,12 @@ _CONNECTED_S = 30.0
 class AppReset:
     """Reset the program's connections to one broker, so that it sees ECONNRESET.
 
-    Models a firewall that drops its state. Docker's proxy turns the resets of `connection_reset`
-    into an orderly close, which libraries handle in other code. So this fault acts on the program's
-    own sockets. Each injection takes the next broker to which the program is connected.
+    Models a firewall that drops its state. Unlike `connection_reset`, it needs no target: each
+    injection takes the next broker to which the program is connected.
 
-    Evidence: the kernel reports the state CLOSE for a socket that was connected to a broker.
+    Evidence: the gateway journals each connection that it has reset.
 
-    Limits: Linux 5.6 or later, and the permission to trace the program's processes. Unlike after
-    a reset by the peer, a blocking read gets EPIPE first, and later reads get ENOTCONN. An
-    `--app-service` needs no such fault, because it does not connect through Docker's proxy.
+    Limits: it needs `--app`.
     """
 
     traits: ClassVar[FaultTraits] = app_traits("a connection of the program must be closed")
@@ -37,25 +35,35 @@ class AppReset:
     instead_for_service: ClassVar[str] = "connection_reset"
     extra_lease_s: ClassVar[float] = _CONNECTED_S
     evidence_labels: ClassVar[EvidenceLabels] = {
-        "closed_sockets": EvidenceLabel("the program's sockets", "{} connections were reset"),
+        "closed_sockets": EvidenceLabel("gateway journal", "{} connections were reset"),
     }
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
-        app, count = application_of(cluster), 0
-        if (connections := app.connections) is None:
-            raise NotInjected("app_reset needs --app, and the addresses of the brokers.")
+        app, entrance, count = application_of(cluster), cluster.entrance, 0
+        if entrance is None:
+            raise NotInjected("app_reset needs a run with --app.")
+
+        def reset() -> int:
+            connected = {
+                (node, alias) for node, alias, *_ in entrance.ask("connections")["connections"]
+            }
+            for node, alias in sorted(
+                connected, key=lambda each: (app.tally[f"reset {each}"], each)
+            )[:1]:
+                app.tally[f"reset {node, alias}"] += 1
+                rule = GatewayRule(entrance)
+                rule.arm({"effect": "reset", "alias": alias}, [Broker(node, "")])
+                rule.disarm()
+                return int((rule.journal() or {})["hit_count"])
+            return 0
+
         with suppress(WaitTimeout):
             count = wait_until(
-                connections.reset, timeout_s=_CONNECTED_S, interval_s=0.02, stop=app.stop,
+                reset, timeout_s=_CONNECTED_S, interval_s=0.02, stop=app.stop,
                 what="a connection of the program to a broker",
             )  # fmt: skip
-        return Evidence(
-            "inject",
-            observed=count > 0,
-            details={"closed_sockets": count},
-            question="may the run trace the program's processes?",
-        )
+        return Evidence("inject", observed=count > 0, details={"closed_sockets": count})
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         """Nothing stays in place. Whether the program connects again is what the run tests."""

@@ -42,8 +42,7 @@ class AppWriteError(ProgramRuleFault):
 
     Evidence: the broker's response shows that it appended nothing, or the sender reconnects.
 
-    Limits: requests are seen only in Docker and without TLS. Those with acks=0 are never hit. The
-    program's other topics are affected too.
+    Limits: requests with acks=0 are never hit. The program's other topics are affected too.
 
     Attributes:
         kind: `fatal`, `retriable`, `unavailable` or `lost`.

@@ -18,9 +18,8 @@ class ConnectionReset(ProxyFault):
 
     Evidence: the proxy journals each reset connection, and a sender reconnects.
 
-    Limits: with TLS the proxy cannot read client ids, so it identifies senders by their address. A
-    client outside Docker sees a FIN if the engine forwards the published port with its own proxy,
-    as Docker does on the loopback by default. `app_reset` gives a program ECONNRESET.
+    Limits: between nodes with TLS, the proxy cannot read client ids, so it identifies senders by
+    their address.
 
     Attributes:
         listener: `client`, `replication` or `controller`.
@@ -39,6 +38,7 @@ class ConnectionReset(ProxyFault):
         return FaultTraits(
             hits_requests=True,
             cuts_clients=self.listener == "client",
+            needs_container=self.listener != "client",
             proof="a connection must be reset, and its sender must reconnect",
         )
 

@@ -11,10 +11,9 @@ from faults.scheduling.targets import Receivers
 from faults.support.broker_errors import KINDS, BrokerError, broker_errors
 from faults.support.program_rule import OfProgram
 from faults.support.request_proxy import (
-    Journal,
     ProxiedListener,
     ProxyFault,
-    is_encrypted,
+    disarm,
     journal_of,
 )
 from harness.core.app.model import application_in
@@ -25,6 +24,7 @@ from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
 from harness.core.hit import UNREACHED, Hit
+from harness.core.proxy_rule import Journal
 from harness.core.scenario import Scenario
 from harness.core.wait import occurs
 
@@ -94,6 +94,7 @@ class ErrorSweep:
         hits_requests=True,
         cuts_clients=True,
         reads_requests=True,
+        needs_container=False,
         proof="the proxy must return an error to a client",
     )
     own_target: ClassVar[Target] = Receivers()
@@ -116,9 +117,8 @@ class ErrorSweep:
             apis = ", ".join(dict.fromkeys(e.api for e in replace(self, api=None)._cells()))
             raise UsageError(f"error_sweep has no such errors for {self.api}: choose from {apis}.")
 
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        is_hidden = is_encrypted("client", cluster)
-        return "error_sweep must read requests: use a listener without TLS." if is_hidden else None
+    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
+        return _Sweep().adapt_cluster(cluster)
 
     def resolve(self, random: Random, scenario: Scenario) -> Self:
         del scenario
@@ -150,9 +150,9 @@ class ErrorSweep:
             recent = (h for h in hits if time.monotonic_ns() < h.at_ns + _CONTINUE_S * 1e9)
             return all("continued_ns" in hit.details for hit in recent)
 
-        cluster.ask_agent(victims[0], "proxy_disarm")
+        disarm(cluster)
         occurs(has_continued, timeout_s=_CONTINUE_S, what="the clients to continue")
-        journal = journal_of(cluster, victims) or {}
+        journal = journal_of(cluster) or {}
         hits = (hit for hit in journal.get("hits", ()) if "delivered_ns" in hit)
         _counts(cluster).update(sweep.errors[hit["cell"]] for hit in hits)
         unreached = [sweep.errors[number].details() for number in journal.get("unreached", ())]

@@ -26,8 +26,8 @@ class FetchStall:
     Evidence: the rules drop packets while probes of the link still get through. After healing,
     probes get a response or a refusal in both directions.
 
-    Limits: requests are recognised by the API key in their first bytes, so it is rejected with TLS.
-    It does not model a slow follower.
+    Limits: requests are recognised by the API key in their first bytes, so it finds none if the
+    brokers use TLS between them. It does not model a slow follower.
 
     Attributes:
         quiet: the link may be idle at first, so it is enough if packets are dropped by the time of

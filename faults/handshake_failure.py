@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar, Literal
 
-from faults.support.request_proxy import ProxiedListener, ProxyFault, journal_of
+from faults.support.request_proxy import ProxiedListener, ProxyFault, disarm, journal_of
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
@@ -21,14 +21,12 @@ class HandshakeFailure(ProxyFault):
     """Close the clients' connections, and let every new one fail after it has been accepted.
 
     Models a load balancer or a forwarded port without a broker behind it. Unlike
-    `connection_reset`, it closes with a FIN. A new connection fails after its first request or its
-    TLS hello.
+    `connection_reset`, it closes with a FIN. A new connection fails after its first request.
 
     Evidence: the proxy journals each connection, and a sender reconnects.
 
     Limits: a silent connection stays so after the heal, which waits up to 45 s for the clients to
-    abandon them all, and records how many are left. With TLS, the proxy identifies senders by their
-    address.
+    abandon them all, and records how many are left.
 
     Attributes:
         how: `close` closes each new connection, and `silence` never responds on it.
@@ -37,6 +35,7 @@ class HandshakeFailure(ProxyFault):
     traits: ClassVar[FaultTraits] = FaultTraits(
         hits_requests=True,
         cuts_clients=True,
+        needs_container=False,
         proof="a connection must be closed, and its sender must reconnect",
     )
     extra_lease_s: ClassVar[float] = _TIMEOUT_S
@@ -60,10 +59,10 @@ class HandshakeFailure(ProxyFault):
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         def count_silent() -> int:
-            return int((journal_of(cluster, victims) or {}).get("unanswered", 0))
+            return int((journal_of(cluster) or {}).get("unanswered", 0))
 
         # Until then, a client may still wait on a connection of this fault.
-        cluster.ask_agent(victims[0], "proxy_disarm")
+        disarm(cluster)
         what = "the clients to abandon their silent connections"
         are_abandoned = occurs(lambda: not count_silent(), timeout_s=_TIMEOUT_S, what=what)
         kept = {} if are_abandoned else {"kept_silent": count_silent()}

@@ -4,6 +4,7 @@
 from faults.address_change import AddressChange as AddressChange
 from faults.app_bad_input import AppBadInput as AppBadInput
 from faults.app_cut import AppCut as AppCut
+from faults.app_failover import AppFailover as AppFailover
 from faults.app_input_expiry import AppInputExpiry as AppInputExpiry
 from faults.app_input_idle import AppInputIdle as AppInputIdle
 from faults.app_input_transactions import AppInputTransactions as AppInputTransactions

@@ -66,6 +66,7 @@ def launch(
             yield cast("DockerCluster", cluster)
             failed = False
         finally:
+            cluster.close_entrance()
             is_kept = keep_cluster == "always" or (failed and keep_cluster == "failed")
             if is_kept and not spec.kubernetes:
                 say(f"The cluster is kept: {cluster.bootstrap} (kafka-chaos clean removes it).")

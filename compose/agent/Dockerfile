@@ -30,7 +30,9 @@ COPY --from=jars /build/replicas.jar /opt/kafka-chaos/replicas/
 COPY supervisor /opt/kafka-chaos/kafka-chaos-supervisor/
 COPY agent.py /opt/kafka-chaos/
 COPY fault_agent/ /opt/kafka-chaos/fault_agent/
-RUN python3 -m compileall -q /opt/kafka-chaos/fault_agent \
+COPY gateway/ /opt/kafka-chaos/harness/gateway/
+COPY kafka-messages.json /opt/kafka-chaos/
+RUN python3 -m compileall -q /opt/kafka-chaos/fault_agent /opt/kafka-chaos/harness \
  && ln -s /opt/kafka-chaos/agent.py /usr/local/bin/agent.py
 LABEL kafka-chaos=1
 ENTRYPOINT ["/opt/kafka-chaos/agent.py"]

@@ -18,4 +18,6 @@ RUN useradd --uid 1001 --create-home kafka-chaos
 USER 1001
 WORKDIR /home/kafka-chaos
 ENV PATH=/opt/venv/bin:$PATH
+# A pod may be unable to reach Maven Central, from which the gateway gets Kafka's message definitions.
+RUN python -c 'from harness.provision.message_definitions import codec; codec()'
 ENTRYPOINT ["kafka-chaos"]

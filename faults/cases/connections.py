@@ -14,10 +14,9 @@ _UNREACHABLE_S = 12.0
 """Above five retries whose backoff doubles from 0.3 s."""
 
 
-def _resets(fault: Fault, app: Application) -> Mapping[str, Fault]:
+def _resets(fault: Fault, _: Application) -> Mapping[str, Fault]:
     """If all connections failed at once, a hung event loop could end and be restarted."""
-    is_possible = app.connections is not None and app.connections.can_reset()
-    return {f"round {number}": fault for number in (1, 2, 3)} if is_possible else {}
+    return {f"round {number}": fault for number in (1, 2, 3)}
 
 
 _ADVICE = (
@@ -40,14 +39,11 @@ for _case in (
         name="connections-reset", what="its connections to a broker were reset", fault=AppReset(),
         hold_s=0.2, family="connections", position=28, by_service=_resets, advice=_ADVICE,
         inapplicable=lambda spec, _: "a service gets its resets in burst" if spec.service else "",
-        without_service="no connection of the program is accessible: that needs Linux, and the "
-        "permission to trace its processes", is_limit_of_run=True,
     ),
     Case(
         name="kafka-unreachable", what="no broker could be reached", fault=AppCut(),
         hold_s=_UNREACHABLE_S, outage_s=lambda app: app.spec.outage_s or _UNREACHABLE_S,
-        # Every program sends this request, but the proxy must be able to see it.
-        api="Metadata", family="connections", position=28, advice=_ADVICE,
+        family="connections", position=28, advice=_ADVICE,
     ),
 ):  # fmt: skip
     CASES.register(_case.name)(_case)

@@ -76,7 +76,7 @@ def _has_had_one(attempt: Attempt) -> bool:
 
 
 def _without_idempotence(_: AppSpec, profile: AppProfile) -> str:
-    is_possible = profile.unseen or not profile.acks or True in profile.idempotence
+    is_possible = not profile.acks or True in profile.idempotence
     return "" if is_possible else "the program has no idempotent producer"
 
 

@@ -15,6 +15,7 @@ from faults.app_stop import AppStop
 from faults.app_write_error import AppWriteError
 from faults.broker_kill import BrokerKill
 from faults.broker_stop import BrokerStop
+from faults.cases.imitations import with_imitation
 from faults.cases.outages import OUTAGE_S, usual_outage_s
 from faults.operations.burst import Burst
 from faults.partition import Partition
@@ -47,7 +48,7 @@ def _without_offsets(spec: AppSpec, profile: AppProfile) -> str:
 
 
 def _without_commits(spec: AppSpec, profile: AppProfile) -> str:
-    commits = profile.unseen or {"OffsetCommit", "TxnOffsetCommit"} & set(profile.apis)
+    commits = {"OffsetCommit", "TxnOffsetCommit"} & set(profile.apis)
     return _without_offsets(spec, profile) or ("" if commits else "the program commits no offsets")
 
 
@@ -58,7 +59,7 @@ def _without_rebalances(spec: AppSpec, profile: AppProfile) -> str:
 
 
 def _without_output_topic(spec: AppSpec, profile: AppProfile) -> str:
-    may_write = spec.output_topics and (profile.unseen or "Produce" in profile.apis)
+    may_write = spec.output_topics and "Produce" in profile.apis
     return "" if may_write else "the program writes to no output topic"
 
 
@@ -116,7 +117,7 @@ def _seen_of_leader(attempt: Attempt) -> Facts:
     profile = attempt.app.traffic().profile
     # With acks=all, the first request after the cut may be the last one.
     has_written = _has_written(attempt, attempt.before if profile.acks == ("all",) else None)
-    return {"is_deposed": _is_deposed(attempt), "has_written": has_written or bool(profile.unseen)}
+    return {"is_deposed": _is_deposed(attempt), "has_written": has_written}
 
 
 def _has_rebalanced(attempt: Attempt) -> bool:
@@ -137,12 +138,9 @@ def _leave(fault: Fault, app: Application, _: int) -> Fault:
     return AppStop() if profile.transactional_ids and "SyncGroup" in profile.apis else fault
 
 
-def _moments(fault: Fault, app: Application) -> Mapping[str, Fault]:
+def _moments(_: Fault, app: Application) -> Mapping[str, Fault]:
     """Only one freeze waits for the session timeout."""
-    traffic = app.traffic()
-    if traffic.profile.unseen:
-        return {"": fault}
-    at_write = {"at a write": AppPause(at="write", evicts=True)} if traffic.members else {}
+    at_write = {"at a write": AppPause(at="write", evicts=True)} if app.traffic().members else {}
     return {"after a read": AppPause(at="read"), **at_write}
 
 
@@ -491,4 +489,4 @@ _IN_ORDER = (
 """The cases that show the most common losses come first."""
 
 for _position, _case in enumerate(_IN_ORDER):
-    CASES.register(_case.name)(replace(_case, position=_position))
+    CASES.register(_case.name)(with_imitation(replace(_case, position=_position)))

@@ -39,8 +39,6 @@ CASES.register("rebalance-in-outage")(
         name="rebalance-in-outage", what="the group rebalanced during an outage of a sink",
         fault=AppWriteError("unavailable"), hold_s=5, family="scale", position=29,
         by_service=_sinks, needs_members=True, during=_rebalance, need="rebalance",
-        # Every program sends this request, but the proxy must be able to see its members.
-        api="Metadata",
         without_service="no sink can be taken away, or no dynamic member of a group was seen",
         advice=(
             Advice(

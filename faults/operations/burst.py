@@ -22,7 +22,7 @@ from harness.core.cluster import Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
-from harness.core.fault import Fault, FaultTraits, Target, fault, unmet_requirement
+from harness.core.fault import Fault, FaultTraits, Target, fault
 from harness.core.scenario import Scenario, Step
 from harness.core.view import Partition, PartitionState
 from harness.journals.internal_topics import INTERNAL_TOPICS
@@ -63,8 +63,7 @@ class Burst(Operation):
 
     Limits: Kafka 2.4 or later, and a replication factor of at least 2. Coordinators move only in a
     built-in cluster. Its faults begin only while no other fault is active and the ISRs are full.
-    With TLS, silent handshakes replace the dropped and delayed responses. With `acks=1`, the moves
-    lose records, which the contract permits.
+    With `acks=1`, the moves lose records, which the contract permits.
 
     Attributes:
         rounds_per_s: the most rounds of moves per second.
@@ -100,6 +99,9 @@ class Burst(Operation):
         if scenario.contract.replication_factor < 2 and not step.case:
             raise UsageError("burst needs a follower to elect: raise --replication-factor.")
         return step
+
+    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
+        return ConnectionReset().adapt_cluster(cluster)
 
     def prepare(self, cluster: Cluster) -> None:
         ConnectionReset().prepare(cluster)
@@ -164,11 +166,10 @@ class _Burst:
         every = random.randint(*_HIT_EVERY)
         resets = (ConnectionReset(every_ms=random.randint(*_RESET_EVERY_MS)) for _ in range(2))
         turns: list[Fault | None] = [None, HandshakeFailure(), *resets]
-        drop = ResponseDrop(every=every)
-        if unmet_requirement(drop, self._run.cluster.spec):
-            turns.append(HandshakeFailure(how="silence"))
-        else:
-            turns += [drop, ResponseDelay(every=every, ms=random.randint(*_DELAYS_MS))]
+        turns += [
+            ResponseDrop(every=every),
+            ResponseDelay(every=every, ms=random.randint(*_DELAYS_MS)),
+        ]
         random.shuffle(turns)
         return turns
 

@@ -333,7 +333,7 @@ class AllBrokers:
 class Receivers:
     """Every Kafka node, so that a request fault finds its requests wherever they go."""
 
-    traits: ClassVar[TargetTraits] = TargetTraits(for_requests=True, needs_container=True)
+    traits: ClassVar[TargetTraits] = TargetTraits(for_requests=True)
 
     def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
         # Isolated controllers alone receive no request of a client or a broker.
@@ -352,7 +352,7 @@ class Receivers:
 class LastHit:
     """The node on which the latest request fault, other than a dense one, first hit a request."""
 
-    traits: ClassVar[TargetTraits] = TargetTraits(follows_hit=True, needs_container=True)
+    traits: ClassVar[TargetTraits] = TargetTraits(follows_hit=True)
 
     def choose(self, cluster: Processes, random: Random) -> tuple[Broker, ...]:  # noqa: ARG002 (protocol signature)
         raise UsageError("last_hit can only be the target of a step that follows a request fault.")

@@ -1,4 +1,4 @@
-"""A rule in the request proxy that applies only to the user's program."""
+"""A rule for requests that applies only to the user's program."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
@@ -13,8 +13,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabels
 from harness.core.fault import Evidence, Target
 from harness.core.hit import Hit
-from harness.core.support.registry import registered_name
-from harness.security.access import why_requests_are_unseen
+from harness.core.proxy_rule import AgentRule
 
 
 class OfProgram(ProxyFault):
@@ -26,23 +25,17 @@ class OfProgram(ProxyFault):
         del cluster
         return "client"
 
-    def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
-        # The run has put the proxy in the program's path.
-        cluster.ask_agent(
-            node, "proxy_arm", port=port, node=node.node_id, rule=cluster.fault_state["rule"],
-            settings=settings | application_of(cluster).routes.senders(),
-        )  # fmt: skip
+    def _route(self, rule: AgentRule) -> None:
+        """The run has put the proxy in the path of a service."""
 
     def _ports(self, cluster: Nodes, nodes: Sequence[Broker]) -> list[tuple[Broker, int]]:
-        ports = application_of(cluster).routes.ports
-        return [
-            (node, port) for node in nodes for node_id, port in ports if node_id == node.node_id
-        ]
+        routes = application_of(cluster).routes
+        return routes.ports_of(nodes) if routes else []
 
 
 @dataclass(frozen=True, slots=True)
 class ProgramRule(OfProgram):
-    """`settings` are those of `proxy_arm`, and `hit` describes one with {api} and {sender}."""
+    """`settings` are those of its rule, and `hit` describes one with {api} and {sender}."""
 
     settings: Mapping[str, Any]
     hit: str
@@ -65,9 +58,6 @@ class ProgramRuleFault(ABC):
     @abstractmethod
     def rule(self) -> ProgramRule: ...
 
-    def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
-        return needs_requests(registered_name(self), cluster)
-
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
         return self.rule().inject(cluster, cluster.brokers)
@@ -79,9 +69,3 @@ class ProgramRuleFault(ABC):
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
         return self.rule().heal(cluster, cluster.brokers)
-
-
-def needs_requests(name: str, cluster: ClusterSpec) -> str | None:
-    """Return the unmet requirement of a fault that must read the program's requests."""
-    is_unseen = why_requests_are_unseen(cluster)
-    return f"{name} can see requests only in Docker and without TLS." if is_unseen else None

@@ -1,25 +1,24 @@
-"""The base of the faults that work through the agent's request proxy."""
+"""The base of the faults that work through the gateway or the agent's proxy."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, Literal, get_args
-from uuid import uuid4
 
 from harness.core.app.model import application_in
 from harness.core.cluster import Broker, Nodes
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, UsageError
+from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels, per_broker
 from harness.core.fault import Evidence
 from harness.core.hit import Hit, hit_details
 from harness.core.kafka.apis import api_name
+from harness.core.proxy_rule import AgentRule, GatewayRule, Journal, ProxyRule
 from harness.core.wait import occurs
 from harness.security.access import has_client_tls
 
 ProxiedListener = Literal["client", "replication", "controller"]
-Journal = Mapping[str, Any]
-"""The response of the agent command `proxy_journal` (compose/agent/README.md)."""
 
+_RULE = "rule"
 _REACTION_S = 10.0
 """How long a heal waits for late requests to be answered, and for a first reaction."""
 _FIRST_DELAY_S = 3.0
@@ -33,7 +32,11 @@ _REACTIONS = {
 
 
 class ProxyFault(ABC):
-    """Arms one rule in the proxy on `inject`, and evaluates its journal on `heal`."""
+    """Arms one rule on `inject`, and evaluates its journal on `heal`.
+
+    Clients use the gateway if it was started before them. Other senders have fixed addresses, so
+    the agent redirects their connections to its proxy.
+    """
 
     __slots__ = ()
 
@@ -62,7 +65,7 @@ class ProxyFault(ABC):
 
     @abstractmethod
     def rule_settings(self) -> dict[str, Any]:
-        """Return the `settings` of the agent command `proxy_arm`."""
+        """Return the settings of its rule (compose/agent/README.md)."""
 
     @abstractmethod
     def describe_hit(self, api: str | None, sender: str) -> str:
@@ -73,47 +76,54 @@ class ProxyFault(ABC):
             return "ZooKeeper mode has no controller listener: use listener=replication."
         return None
 
+    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
+        return cluster.behind_gateway() if self._has_gateway(cluster) else cluster
+
     def prepare(self, cluster: Nodes) -> None:
         """Put the proxy in the path. So far only observers are connected to the client listener."""
-        listener = self._listener(cluster)
-        for node, port in self._ports(cluster, cluster.nodes):
-            cluster.ask_agent(node, "proxy_route", port=port, reset_direct=listener != "client")
+        if self._has_gateway(getattr(cluster, "spec", None)):
+            cluster.open_entrance()
+        else:
+            is_client = self._listener(cluster) == "client"
+            AgentRule(cluster, self._ports(cluster, cluster.nodes)).route(
+                reset_direct=not is_client
+            )
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
-        ports = self._ports(cluster, victims)
-        if not ports:
-            raise ClusterBroken(f"No victim has a known {self._listener(cluster)} listener.")
-        # Lease ids are reused, for example by the tests that share a cluster.
-        cluster.fault_state["rule"] = uuid4().hex
-        for node, port in ports:
-            self._arm(cluster, node, port, self.rule_settings())
-        redirected = {
-            node.node_id: port in cluster.ask_agent(node, "proxy_redirects")["ports"]
-            for node, port in ports
-        }
-        armed = (journal_of(cluster, victims) or {}).get("nodes", [])
-        return Evidence(
-            "inject",
-            observed=all(redirected.values()) and set(armed) == set(redirected),
-            details={"redirected": redirected, "armed": armed},
-        )
+        details: dict[str, Any] = {}
+        if cluster.entrance and self._listener(cluster) == "client":
+            nodes = [node for node in victims if node in cluster.brokers]
+            if not nodes:
+                raise NotInjected("No victim is a broker.")
+            rule = cluster.fault_state[_RULE] = GatewayRule(cluster.entrance)
+            rule.arm(self.rule_settings(), nodes)
+        else:
+            nodes, details["redirected"] = self._arm_in_agent(cluster, victims)
+        armed = details["armed"] = (journal_of(cluster) or {}).get("nodes", [])
+        is_in_path = all(details.get("redirected", {}).values())
+        is_armed = set(armed) == {node.node_id for node in nodes}
+        return Evidence("inject", observed=is_in_path and is_armed, details=details)
 
     def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
-        journal = journal_of(cluster, victims)
+        del victims
+        journal = journal_of(cluster)
         return [self._hit(entry) for entry in journal["hits"]] if journal else []
 
     def has_confirmed_hit(self, cluster: Nodes, victims: Sequence[Broker]) -> bool:
         """Return whether the effect of a hit has been seen outside the proxy."""
-        journal = journal_of(cluster, victims)
+        del victims
+        journal = journal_of(cluster)
         return journal is not None and bool(self._reactions(journal))
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
+
         def has_reaction() -> bool:
-            journal = journal_of(cluster, victims)
+            journal = journal_of(cluster)
             return not journal or not journal["hits"] or bool(self._reactions(journal))
 
         def is_settled() -> bool:
-            journal = journal_of(cluster, victims)
+            journal = journal_of(cluster)
             if not journal or not journal["hits"]:
                 return True
             return not journal["unanswered"] and bool(self._reactions(journal))
@@ -123,10 +133,11 @@ class ProxyFault(ABC):
             # Disarming would cut the only delay short, before it can be observed.
             limit_s = min(settings["ms"] / 1000, _FIRST_DELAY_S) + 0.2
             occurs(has_reaction, timeout_s=limit_s, what="the first delay to end")
-        cluster.ask_agent(victims[0], "proxy_disarm")
+        disarm(cluster)
         occurs(is_settled, timeout_s=_REACTION_S, what="a reaction to a request fault")
-        journal = journal_of(cluster, victims)
-        cluster.ask_agent(victims[0], "proxy_unroute")
+        journal = journal_of(cluster)
+        if rule := _rule_of(cluster):
+            rule.release()
         if journal is None:
             return Evidence(
                 "heal", observed=False, question="did the proxy start, or has it exited?"
@@ -148,26 +159,36 @@ class ProxyFault(ABC):
             else f"did a matching request reach a victim's {self._listener(cluster)} listener?",
         )
 
-    def release(self, cluster: Nodes, victims: Sequence[Broker]) -> None:
-        """Remove the rule and the route, without evaluating the journal."""
-        cluster.ask_agent(victims[0], "proxy_disarm")
-        cluster.ask_agent(victims[0], "proxy_unroute")
+    def _has_gateway(self, cluster: ClusterSpec | None) -> bool:
+        return self.listener_on(cluster) == "client" and not (cluster and cluster.app_service)
 
-    def blocked(self, cluster: Nodes, victims: Sequence[Broker]) -> int:
-        """Return the number of requests that have not been allowed to reach a broker."""
-        return int((journal_of(cluster, victims) or {}).get("blocked", 0))
-
-    def _arm(self, cluster: Nodes, node: Broker, port: int, settings: dict[str, Any]) -> None:
-        cluster.ask_agent(node, "proxy_route", port=port, reset_direct=True)
-        if (app := application_in(cluster)) and (node.node_id, port) in app.routes.ports:
-            # The run's own clients gather the evidence about a user's program.
-            settings = settings | (
-                app.routes.senders() if self._listener(cluster) == "client" else {}
+    def _arm_in_agent(
+        self, cluster: Nodes, victims: Sequence[Broker]
+    ) -> tuple[list[Broker], dict[int, bool]]:
+        """Return the nodes with the listener, and whether each redirects it."""
+        spec, listener = getattr(cluster, "spec", None), self._listener(cluster)
+        is_hidden = spec and listener == "client" and has_client_tls(spec) and not spec.app_service
+        if spec and (not spec.backend.reaches_nodes or (is_hidden and self._reads_requests())):
+            raise NotInjected(
+                "The clients do not use the gateway: call cluster.open_entrance() before they read "
+                "cluster.bootstrap."
             )
-        cluster.ask_agent(
-            node, "proxy_arm", port=port, node=node.node_id, rule=cluster.fault_state["rule"],
-            settings=settings,
-        )  # fmt: skip
+        if not (ports := self._ports(cluster, victims)):
+            raise ClusterBroken(f"No victim has a known {listener} listener.")
+        settings, app = self.rule_settings(), application_in(cluster)
+        if app and app.routes and listener == "client":
+            # The run's own clients gather the evidence about a user's program.
+            settings = settings | app.routes.senders()
+        rule = cluster.fault_state[_RULE] = AgentRule(cluster, ports)
+        self._route(rule)
+        rule.arm(settings)
+        return [node for node, _ in ports], rule.redirected()
+
+    def _route(self, rule: AgentRule) -> None:
+        rule.route(reset_direct=True)
+
+    def _reads_requests(self) -> bool:
+        return self.rule_settings()["effect"] not in ("reset", "close", "silence")
 
     def _listener(self, cluster: Nodes) -> ProxiedListener:
         return self.listener_on(getattr(cluster, "spec", None))
@@ -213,14 +234,23 @@ def check_listener(listener: str | None) -> None:
         )
 
 
-def is_encrypted(listener: ProxiedListener, cluster: ClusterSpec) -> bool:
-    return listener in cluster.internal_tls or (listener == "client" and has_client_tls(cluster))
-
-
-def journal_of(cluster: Nodes, victims: Sequence[Broker]) -> Journal | None:
+def journal_of(cluster: Nodes) -> Journal | None:
     """Return the journal of this lease's rule; None before `inject`, or if the proxy has exited."""
-    rule = cluster.fault_state.get("rule")
-    if rule is None:
-        return None
-    journal: Journal | None = cluster.ask_agent(victims[0], "proxy_journal", rule=rule)["journal"]
-    return journal
+    rule = _rule_of(cluster)
+    return rule.journal() if rule else None
+
+
+def disarm(cluster: Nodes) -> None:
+    if rule := _rule_of(cluster):
+        rule.disarm()
+
+
+def release(cluster: Nodes) -> None:
+    """Remove the rule and the route, without evaluating the journal."""
+    if rule := _rule_of(cluster):
+        rule.disarm()
+        rule.release()
+
+
+def _rule_of(cluster: Nodes) -> ProxyRule | None:
+    return cluster.fault_state.get(_RULE)

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field, replace
 from random import Random
 from typing import Any, Self
 
-from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener, is_encrypted
+from faults.support.request_proxy import ProxiedListener, ProxyFault, check_listener
 from harness.core.app.model import FEED
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -53,7 +53,7 @@ class RequestFault(ProxyFault):
         return FaultTraits(
             hits_requests=True,
             cuts_clients=is_client,
-            # Built-in clusters use TLS only on the client listener.
+            needs_container=not is_client,
             reads_requests=is_client,
             proof="a request must be hit, and the effect must be seen outside the proxy",
         )
@@ -67,7 +67,7 @@ class RequestFault(ProxyFault):
 
     def unmet_requirement(self, cluster: ClusterSpec) -> str | None:
         listener = self.listener_on(cluster)
-        if is_encrypted(listener, cluster):
+        if listener in cluster.internal_tls:
             return (
                 f"{registered_name(self)} must read requests, which TLS encrypts: use a "
                 f"{listener} listener without TLS, another listener, or connection_reset."

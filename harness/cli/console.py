@@ -26,7 +26,7 @@ _PHASE_LABELS = {
     "heal": "healing",
     "recover": "waiting for full in-sync replicas",
     "final": "reading every partition from beginning to end",
-    "stop": "copying the brokers' logs",
+    "stop": "collecting logs and cleaning up",
     "verify": "verifying with Spark",
 }
 _COUNT_LABELS = {"ok": "acknowledged", "info": "unknown", "fail": "failed", "polled": "polled"}

@@ -50,7 +50,7 @@ def up(
         console.say(f"Kafka is ready at {bootstrap}, topic {topic}. Ctrl-C heals and removes it.")
         if print_bootstrap:
             typer.echo(bootstrap)
-        if properties := context.cluster.access.properties:
+        if properties := context.cluster.client_access.properties:
             console.say(f"Client properties: {properties}.")
 
     message = "SIGNAL: healing all faults and removing the cluster. Send it again to heal only."

@@ -6,11 +6,12 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
+from harness.cluster.gateway import Gateway, GatewayEntrance, OwnNames
 from harness.cluster.operation_undo import BrokerProcess
 from harness.cluster.operations_admin import ClusterState, OperationsAdmin
 from harness.cluster.protocol.admin import Admin
@@ -53,6 +54,8 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
 
     mypy rejects a back end unless it implements each method, or declares it `unavailable`.
 
+    `access` is for the harness's own clients, and `client_access` for those under test.
+
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
     duration of each startup and shutdown step.
     """
@@ -88,13 +91,17 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         self._created_topics: dict[str, TopicSpec] = {}
         self._operations: dict[Path, OperationsAdmin] = {}
         self._operations_lock = threading.Lock()
+        self._entrances: list[GatewayEntrance] = []
         self._place_on = place_on
+        # A back end may run the gateway for as long as it is connected.
+        self._gateway: Gateway | None = None
+        self._names: OwnNames | None = None
 
     # -- nodes -------------------------------------------------------------------------------------
 
     @property
     def bootstrap(self) -> str:
-        return self.access.bootstrap
+        return self.client_access.bootstrap
 
     @property
     @abstractmethod
@@ -137,14 +144,49 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
     def shut_down(self) -> None:
         """Remove what the run has created."""
 
-    def require_routes(self) -> None:
-        """Raise ClusterBroken if the harness's own path from the clients to the brokers failed."""
-
     def _broker(self, node_id: int) -> Broker:
         for node in self.nodes:
             if node.node_id == node_id:
                 return node
         raise ClusterBroken(unknown_node(node_id))
+
+    # -- the gateway -------------------------------------------------------------------------------
+
+    @property
+    def entrance(self) -> GatewayEntrance | None:
+        return self._entrances[0] if self._entrances else None
+
+    @property
+    def client_access(self) -> Access:
+        return self.entrance.access if self.entrance else self.access
+
+    def open_entrance(self, *, has_aliases: bool = False) -> GatewayEntrance:
+        if not self._entrances:
+            addresses = {b.node_id: each for b in self.brokers if (each := self.address_of(b))}
+            with ExitStack() as stack:
+                gateway = self._gateway or stack.enter_context(
+                    closing(Gateway(addresses, self.access))
+                )
+                entrance = gateway.open(
+                    self._names, is_restricted=True, has_aliases=has_aliases,
+                    first_port=self.spec.gateway_port,
+                )  # fmt: skip
+                stack.pop_all()
+            self._entrances.append(entrance)
+        return self._entrances[0]
+
+    def close_entrance(self) -> None:
+        while self._entrances:
+            if (entrance := self._entrances.pop()).gateway is not self._gateway:
+                entrance.gateway.close()
+            else:
+                with suppress(ClusterBroken):
+                    entrance.ask("close")
+
+    def require_routes(self) -> None:
+        """Raise ClusterBroken if the harness's own path from the clients to the brokers failed."""
+        if gateway := self.entrance.gateway if self.entrance else self._gateway:
+            gateway.require_intact()
 
     # -- metadata ----------------------------------------------------------------------------------
 

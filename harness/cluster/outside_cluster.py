@@ -1,10 +1,16 @@
 """A cluster that was started elsewhere and is reachable only as a client."""
 
 from collections.abc import Mapping
+from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 
+from harness.cluster import own_names
 from harness.cluster.agentless_cluster import AgentlessCluster, unavailable
+from harness.cluster.gateway import Gateway, OwnNames
+from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.cluster import Address, Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.support.progress import Say
@@ -12,7 +18,7 @@ from harness.core.wait import wait_until
 from harness.security.access import Access
 from harness.security.oauth import check_token_endpoint
 
-_CONNECT_TIMEOUT_S = 30.0
+_CONNECT_TIMEOUT_S, _COUNT_S = 30.0, 5.0
 
 
 class OutsideCluster(AgentlessCluster):
@@ -29,27 +35,11 @@ class OutsideCluster(AgentlessCluster):
     hold_down = unavailable("hold_down")
     exit_statuses = unavailable("exit_statuses")
 
-    def __init__(self, spec: ClusterSpec, folder: Path) -> None:
-        access = Access(str(spec.bootstrap), spec.client_config)
-        check_token_endpoint(access.security())
+    def __init__(
+        self, spec: ClusterSpec, folder: Path, access: Access, addresses: Mapping[int, Address]
+    ) -> None:
         super().__init__(spec, folder, access=access, admin_access=access)
-        self._addresses: Mapping[int, Address] = {}
-
-    def connect(self, *, say: Say) -> None:
-        """Discover the brokers and read their configuration."""
-
-        def has_responded() -> bool:
-            self._addresses = self.admin.addresses()
-            return bool(self._addresses)
-
-        wait_until(
-            has_responded, timeout_s=_CONNECT_TIMEOUT_S, what=f"a broker at {self.bootstrap}"
-        )
-        self.spec = replace(self.spec, brokers=len(self._addresses))
-        for broker in self.brokers:
-            self.keep_settings(broker, self.admin.broker_config(broker.node_id))
-        ids = ", ".join(str(broker.node_id) for broker in self.brokers)
-        say(f"The cluster at {self.bootstrap} has the brokers {ids}.")
+        self._addresses = addresses
 
     @property
     def nodes(self) -> tuple[Broker, ...]:
@@ -76,8 +66,59 @@ class OutsideCluster(AgentlessCluster):
         self.admin.delete_topics(self._created_topics)
 
 
+class PrefixedCluster(OutsideCluster):
+    """The part of such a cluster that has a run's prefix, as the gateway shows it."""
+
+    def __init__(self, whole: OutsideCluster, names: OwnNames) -> None:
+        with ExitStack() as stack:
+            gateway = stack.enter_context(closing(Gateway(whole._addresses, whole.access)))
+            own = gateway.open(names)
+            super().__init__(whole.spec, whole._folder, own.access, own.addresses())
+            self._guard = own_names.guard(whole.access, names.prefix)
+            stack.pop_all()
+        self._gateway, self._names = gateway, names
+        self._remove = partial(own_names.remove_own, whole.access, names.prefix)
+        self._close = gateway.close
+
+    def shut_down(self) -> None:
+        """Delete the topics and groups with the prefix."""
+        self._close()
+        try:
+            self._remove()
+        except BaseException:
+            # It keeps trying.
+            self._guard.trigger()
+            raise
+        self._guard.dismiss()
+
+
 def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:
     """Connect to a running cluster; raises ClusterBroken if no broker responds."""
-    cluster = OutsideCluster(spec, folder)
-    cluster.connect(say=say)
+    access = Access(str(spec.bootstrap), spec.client_config)
+    check_token_endpoint(access.security())
+    addresses = wait_until(
+        Admin(access).addresses, timeout_s=_CONNECT_TIMEOUT_S, what=f"a broker at {spec.bootstrap}"
+    )
+    cluster = OutsideCluster(replace(spec, brokers=len(addresses)), folder, access, addresses)
+    ids = ", ".join(str(broker.node_id) for broker in cluster.brokers)
+    say(f"The cluster at {spec.bootstrap} has the brokers {ids}.")
+    if spec.is_prefixed:
+        return PrefixedCluster(cluster, own_names.choose_names(spec, cluster.admin, say))
+    for broker in cluster.brokers:
+        cluster.keep_settings(broker, cluster.admin.broker_config(broker.node_id))
     return cluster
+
+
+@cache
+def count_brokers(access: Access) -> int | None:
+    """Return the number of brokers, for planning; None if the cluster does not respond at once."""
+    for address in access.bootstrap.split(","):
+        host, _, port = address.strip().rpartition("//")[2].rpartition(":")
+        with (
+            suppress(OSError, ValueError),
+            closing(
+                BrokerSocket((host.strip("[]"), int(port)), access.security(), timeout_s=_COUNT_S)
+            ) as broker,
+        ):
+            return len(broker.send("Metadata", 1, Topics=[])["Brokers"])
+    return None

@@ -56,6 +56,11 @@ def check_app(scenario: Scenario) -> None:
                 f"{describe(step.fault)['name']} cannot hit {describe(step.target)['name']}: the "
                 "target app goes with the faults on the program, and with no others."
             )
+    if app and app.readable_topics and scenario.cluster.backend.owns_cluster:
+        raise UsageError(
+            "--app-may-read needs --bootstrap or --kubernetes. On a new cluster, write reference "
+            "data with --app-setup."
+        )
     if app is not None:
         _check_commands(scenario)
         _check_services(scenario, app)

@@ -12,6 +12,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.settings.declaration import settings_in
 from harness.core.version import numbers
+from harness.security.access import Access
 from harness.security.client_properties import read_client_properties
 
 _FIXED_BY_USER_CLUSTER = (
@@ -70,6 +71,15 @@ def choose_cluster(
         metadata="zookeeper" if file.has_zookeeper else None,
     )
     return described, file
+
+
+def with_broker_count(spec: ClusterSpec) -> ClusterSpec:
+    """Return the spec with the number of its running brokers, if they respond."""
+    # Imported late, because few runs need it.
+    from harness.cluster.outside_cluster import count_brokers
+
+    count = count_brokers(Access(str(spec.bootstrap), spec.client_config))
+    return replace(spec, brokers=count or spec.brokers)
 
 
 def _given_flags(fields: Sequence[str], changes: Mapping[str, Any]) -> str:

@@ -18,7 +18,7 @@ from harness.configuration.client_settings import (
     warn_once,
     with_producer_keys,
 )
-from harness.configuration.cluster_choice import choose_cluster
+from harness.configuration.cluster_choice import choose_cluster, with_broker_count
 from harness.configuration.fault_requirements import (
     with_extra_targets,
     with_request_target,
@@ -69,14 +69,18 @@ MakeScenario = Callable[[RunSettings], Scenario]
 
 def configure(settings: RunSettings) -> Scenario:
     """Return the scenario that the settings describe, or raise UsageError if it cannot run."""
-    scenario = build_scenario(settings)
+    scenario = build_scenario(settings, may_connect=True)
     if setup := workload_hooks(scenario.workload).app_setup_plan:
         sample_records(setup.formats)
     return scenario
 
 
-def build_scenario(settings: RunSettings) -> Scenario:
-    """As `configure`, but without trying the templates of a program's records."""
+def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scenario:
+    """As `configure`, but without trying the templates of a program's records.
+
+    Unless it `may_connect`, it does not ask the brokers of --bootstrap for their number. A stored
+    run could name any host.
+    """
     settings = with_producer_keys(_without_none(with_implied(settings)))
     name = DEFAULT_SCENARIO if settings.scenario is None else settings.scenario
     scenario = SCENARIOS[registered_spelling(name, SCENARIOS)]()
@@ -84,12 +88,15 @@ def build_scenario(settings: RunSettings) -> Scenario:
     of_brokers = broker_statements(settings.get("config") or (), compose_file)
     if cluster.kubernetes:
         cluster, of_brokers = described_cluster(cluster)
+    is_counted = bool(compose_file or cluster.kubernetes)
+    if may_connect and cluster.bootstrap and settings.workload_name == APP_WORKLOAD:
+        cluster, is_counted = with_broker_count(cluster), True
     of_topic, topic_config = split_topic_config(settings.get("topic_config") or ())
     if of_topic:
         settings = settings.replace(topic_config=topic_config)
     contract, contract_sources = resolve_contract(
         scenario, settings.contract, of_topic=of_topic, of_brokers=of_brokers,
-        brokers=cluster.brokers, is_compose=bool(compose_file or cluster.kubernetes),
+        brokers=cluster.brokers, is_compose=is_counted,
     )  # fmt: skip
     client = _client(settings, cluster, scenario.client)
     workload = _workload(scenario, settings)

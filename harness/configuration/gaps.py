@@ -9,7 +9,6 @@ from harness.core.scenario import Scenario
 from harness.core.schedule import Checklist, with_all_cases
 from harness.core.support.grouping import by_key
 from harness.core.workload_hooks import workload_hooks
-from harness.security.access import why_requests_are_unseen
 
 _LEAST_ATTEMPT_S = 6.0
 """Beside its hold, an attempt at a case takes at least about this long."""
@@ -37,6 +36,10 @@ class Gap:
 def known_gaps(scenario: Scenario) -> list[Gap]:
     """Return the gaps that are known before the start, without the names that are skipped."""
     backend, gaps = scenario.cluster.backend, []
+    app = workload_hooks(scenario.workload).application
+    if app and not backend.owns_cluster:
+        # Only the program is judged.
+        return _gaps_of_cases(scenario, app)
     if not backend.sees_nodes:
         reason = "--bootstrap cannot read the brokers' disks, logs and JVMs"
         gaps.append(Gap(names=(), reason=reason, remedy="use --kubernetes or --compose"))
@@ -45,7 +48,6 @@ def known_gaps(scenario: Scenario) -> list[Gap]:
     ):
         reason = "the brokers' JVMs are out of reach"
         gaps.append(Gap(names=names, reason=reason, remedy="give --agent-image"))
-    app = workload_hooks(scenario.workload).application
     return gaps + (_gaps_of_cases(scenario, app) if app else [])
 
 
@@ -74,7 +76,7 @@ def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
         for reason, own in by_key(names, lambda name: untried[name][1]).items()
     ]
     # The others apply only to some programs.
-    usual = (None, "Metadata", *(["Produce"] * bool(app.output_topics)))
+    usual = (None, *(["Produce"] * bool(app.output_topics)))
     steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
     needed_s = sum(
         _LEAST_ATTEMPT_S * _LEAST_ERROR_ATTEMPTS
@@ -95,8 +97,6 @@ def _remedy(scenario: Scenario, case: Case) -> str:
     cluster, traits = scenario.cluster, fault_traits(case.fault)
     if not cluster.backend.owns_cluster:
         return "run the program on a cluster in Docker"
-    if why_requests_are_unseen(cluster) and (case.api or case.is_first or traits.reads_requests):
-        return "use a listener without TLS"
     return "use --brokers 3 with replicated topics" if traits.takes_roles else "use a newer --kafka"
 
 

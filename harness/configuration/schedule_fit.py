@@ -26,7 +26,6 @@ from harness.core.workload import (
     Workload,
     transactional_ids_of,
 )
-from harness.security.access import has_client_tls
 
 _WORKLOAD_ID_FIELDS = ("group", "transactional_id")
 """Fields of targets and events that default to the workload's value."""
@@ -44,7 +43,8 @@ def reject_container_only(schedule: Schedule, *, has_user_targets: bool) -> None
         targets += [step.target for step in schedule.script]
     if names := _names_of(fault for fault in faults if fault_traits(fault).needs_container):
         raise UsageError(
-            f"Brokers outside Docker do not support {names}: inject faults with your own commands, "
+            f"Brokers outside Docker do not support {names}: choose request faults such as "
+            "--faults response_drop, inject faults with your own commands, "
             "--faults 'own_command(./break.sh, ./heal.sh, ./look.sh)', or run without faults, "
             "`kafka-chaos run undisturbed`."
         )
@@ -68,13 +68,6 @@ def fit_to_cluster(mix: Mix, cluster: ClusterSpec, contract: Contract, workload:
         faults = tuple(fault for fault in faults if not fault_traits(fault).cuts_links)
         if not faults:
             raise UsageError("A single node has no links to partition: raise --brokers.")
-    if cluster.is_ours and has_client_tls(cluster):
-        faults = tuple(fault for fault in faults if not fault_traits(fault).reads_requests)
-        if not faults:
-            raise UsageError(
-                f"{_names_of(mix.faults)} must read requests, which TLS encrypts: "
-                "choose another --security, or another fault."
-            )
     if contract.replication_factor == 1 and any(fault_traits(f).hits_pairs for f in faults):
         raise UsageError("A link needs a leader and a follower: raise --replication-factor.")
     followers = contract.replication_factor - 1

@@ -154,6 +154,13 @@ class TopicSpec:
     delete_records_s: float = 0.0
 
 
+class Entrance(Protocol):
+    """The ports of the gateway at which the clients under test connect."""
+
+    def ask(self, command: str, **arguments: Any) -> Mapping[str, Any]:  # noqa: ANN401 (JSON)
+        """Run a command of `harness.gateway.entrance.Entrance`, or raise ClusterBroken."""
+
+
 class Nodes(Protocol):
     """The nodes of a running cluster, and the operations that any fault is built from.
 
@@ -184,6 +191,13 @@ class Nodes(Protocol):
     @property
     def fault_state(self) -> dict[str, Any]:
         """Storage for the leased fault, to carry values from `inject` to `heal`."""
+
+    @property
+    def entrance(self) -> Entrance | None:
+        """None while the clients connect directly."""
+
+    def open_entrance(self, *, has_aliases: bool = False) -> Entrance:
+        """Start the gateway, unless it runs. From then on, `bootstrap` leads through it."""
 
     def layout_of(self, broker: Broker) -> NodeLayout:
         """Return the paths and ports inside a node's container."""

@@ -41,7 +41,7 @@ class FaultTraits:
         hits_pairs: it needs exactly two victims, the ends of a link.
         cuts_links: it drops traffic between nodes, so it needs more than one node.
         cuts_clients: it drops only client traffic, so no broker loses a role.
-        reads_requests: it inspects requests, which TLS prevents.
+        reads_requests: it inspects requests, which TLS prevents outside the gateway.
         hits_requests: it affects single requests or connections, and its victims keep running.
         hits_code: it is a failpoint. It affects only the victims with a hit, from that moment.
         hits_app: it affects the user's application, and no broker.

@@ -30,6 +30,9 @@ class FaultHooks:
     """The attribute of `harness.core.deployment.backends.Backend` that it needs. Without the trait
     `needs_container`, the default is none."""
 
+    uses_aliases: bool = False
+    """Whether the program must see each broker under several aliases, from its start."""
+
     replaces_pods: bool = False
     """Whether it deletes its victims' pods, and so their logs unless those are on a volume."""
 

@@ -183,6 +183,7 @@ class AppCase:
         suspected: the violations that the run itself had seen by then, by anomaly.
         need: what must have happened in each of its `parts`.
         observed: what the run has seen of that in each attempt, by the id of its fault.
+        is_imitated: the gateway has imitated its fault on the brokers.
     """
 
     event: Literal["case"] = "case"
@@ -197,6 +198,7 @@ class AppCase:
     need: Need | None = optional()
     parts: tuple[str, ...] | None = optional()
     observed: Mapping[str, Facts] | None = optional()
+    is_imitated: bool | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

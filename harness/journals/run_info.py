@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from harness.core.app.model import AppSpec
-from harness.core.deployment.backends import Backend, backend_of, backend_of_pods
+from harness.core.deployment.backends import OUTSIDE, Backend, backend_of, backend_of_pods
 from harness.core.deployment.pods import PodFacts
 from harness.core.deployment.spec import voters
 from harness.core.kafka.membership import Membership
@@ -62,7 +62,10 @@ class PhaseInfo:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClusterInfo:
-    """The cluster under test. A user's has `compose`, `bootstrap` or `kubernetes`."""
+    """The cluster under test. A user's has `compose`, `bootstrap` or `kubernetes`.
+
+    If it `is_prefixed`, it only hosts a program, and the run has not looked at its nodes.
+    """
 
     brokers: int = 0
     controllers: int = 0
@@ -80,6 +83,7 @@ class ClusterInfo:
     kubernetes: str | None = None
     agent_image: str | None = None
     pods: PodFacts | None = None
+    is_prefixed: bool = False
 
     @property
     def broker_ids(self) -> Sequence[int]:
@@ -104,6 +108,8 @@ class ClusterInfo:
 
     @property
     def backend(self) -> Backend:
+        if self.is_prefixed:
+            return OUTSIDE
         if self.kubernetes:
             return backend_of_pods(self.pods, has_agent=bool(self.agent_image))
         return backend_of(

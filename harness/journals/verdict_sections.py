@@ -214,7 +214,9 @@ class AppCause(_Section):
 class CaseResult(_Section):
     """A case of the checklist. `violations` counts the forbidden ones in its time by anomaly.
 
-    `state` is passed, failed, not reached, not tried, left out or not applicable.
+    `state` is passed, failed, not reached, not tried, left out or not applicable. A case whose
+    fault on the brokers was imitated has `imitation`, with the number of the program's records that
+    the gateway has acknowledged and `dropped`.
     """
 
     name: str
@@ -223,6 +225,7 @@ class CaseResult(_Section):
     reason: str
     faults: Sequence[str]
     violations: Mapping[str, int]
+    imitation: NotRequired[Mapping[str, int]]
 
 
 class DifferentRow(_Section):

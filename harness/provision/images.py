@@ -26,6 +26,7 @@ from harness.host.cache import cache_folder
 from harness.host.owner import owner
 from harness.provision.build_lock import build_lock
 from harness.provision.engine import CALL_S, ENGINE_ERRORS, connect
+from harness.provision.message_definitions import JARS, definitions_file
 from harness.provision.programs import last_error_line, run, run_checked, run_logged, try_lookup
 
 _BASE_SOURCE = "docker.io/library/debian:bookworm-slim"
@@ -35,6 +36,8 @@ _PACKAGES = {
     "TOOLS": "openjdk-17-jdk-headless maven python3 iptables iproute2 libfaketime",
 }
 """The images on which the recipes build, by build argument. Each extends the one before."""
+_GATEWAY = Path(__file__).resolve().parents[1] / "gateway"
+"""The agent's image has a copy of this package."""
 _GROUP = "org.apache.kafka"
 _OLDEST_KAFKA = (0, 10, 2)
 # Every release since 0.10.2 was published for at least one of these Scala versions.
@@ -67,7 +70,8 @@ def base_image() -> str:
 
 @functools.cache
 def agent_image() -> str:
-    parts = [recipe_hash("agent").encode(), _supervisor().read_bytes()]
+    hashes = (recipe_hash("agent"), hash_folder(_GATEWAY), *JARS.values())
+    parts = [*(text.encode() for text in hashes), _supervisor().read_bytes()]
     return f"kafka-chaos/agent:{_short_hash(parts)}"
 
 
@@ -148,10 +152,12 @@ def ensure_package_images(*, say: Say) -> dict[str, str]:
 
 
 def ensure_agent_image(*, say: Say) -> str:
-    def add_supervisor(context: Path) -> None:
+    def add_files(context: Path) -> None:
+        copy_recipe(_GATEWAY, context / "gateway")
+        Path(shutil.copyfile(definitions_file(), context / "kafka-messages.json")).chmod(0o644)
         Path(shutil.copyfile(_supervisor(), context / "supervisor")).chmod(0o755)
 
-    return ensure_image(agent_image(), "agent", {}, "the fault-agent image", say, add_supervisor)
+    return ensure_image(agent_image(), "agent", {}, "the fault-agent image", say, add_files)
 
 
 def ensure_broker_image(kafka: str, *, say: Say) -> str:

@@ -33,7 +33,7 @@ _WAITS_FOR = {
     "heal": "all faults to be healed",
     "recover": "the cluster to recover and the clients to finish",
     "final": "the final read",
-    "stop": "the brokers' logs to be copied and the cluster to be released",
+    "stop": "logs to be collected and the cluster to be released",
 }
 """Reported when a phase takes long and no more specific wait is in progress."""
 
@@ -160,13 +160,16 @@ class RunContext:
                 client.require_library(self.client)
 
     def _settings_of(self, spec: ClientSpec) -> dict[str, Any]:
+        # The clients around a user's program gather the evidence about it.
+        is_hit = _is_tested(spec) and "app_formats" not in spec.settings
+        access = self.cluster.client_access if is_hit else self.cluster.access
         return {
             **spec.settings,
             "process": spec.process,
             "role": spec.role,
             "run_id": self.run_id,
             "seed": self.seed,
-            **self.cluster.access.to_json(),
+            **access.to_json(),
             "history": str(self.run_dir.raw_history / f"process-{spec.process}.arrows"),
         }
 

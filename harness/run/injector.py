@@ -397,7 +397,8 @@ def why_unsafe(
 def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
     """Return whether a fault acts only through the agent, and the agent has changed nothing."""
     traits = fault_traits(fault)
-    uses_only_agent = FAULTS.is_built_in(fault) and traits.needs_container
+    uses_agent = traits.needs_container or (traits.hits_requests and not cluster.entrance)
+    uses_only_agent = FAULTS.is_built_in(fault) and uses_agent
     if traits.is_operation or fault_hooks(fault).replaces_pods or not uses_only_agent:
         return False
     return isinstance(cluster, _TracksChanges) and cluster.has_changed_nothing()

@@ -452,9 +452,10 @@ class Runner:
                 self._release(cluster)
 
     def _release(self, cluster: KafkaCluster) -> None:
+        cluster.close_entrance()
         failed = bool(self._reasons) or not self._has_recovered or sys.exc_info()[0] is not None
         is_kept = self.keep_cluster == "always" or (self.keep_cluster == "failed" and failed)
-        if is_kept and not cluster.spec.backend.manages_pods:
+        if is_kept and not (cluster.spec.backend.manages_pods or cluster.spec.is_prefixed):
             self.progress.say(
                 f"The cluster is kept at {cluster.bootstrap}; `kafka-chaos clean` removes it."
             )

@@ -172,6 +172,10 @@ class ScenarioRun:
     def _possible_steps(self, seed: int) -> Sequence[Step]:
         return plan(self.scenario, seed)
 
+    def prepare(self, context: RunContext) -> None:
+        """Take the steps that must precede the clients' first connections. It is idempotent."""
+        prepare_faults(self.scenario, context)
+
     def carry_out(self, context: RunContext) -> None:
         """Start the clients, wait for steady load, and inject the faults."""
         context.wait_limit_s = self.scenario.wait_limit_s
@@ -184,7 +188,7 @@ class ScenarioRun:
         if not context.cluster.spec.backend.owns_cluster:
             context.progress.say(_planned_faults(self._possible_steps(context.seed)))
         use_up_epochs(self.scenario.workload, context)
-        prepare_faults(self.scenario, context)
+        self.prepare(context)
         control_cleanup(self.topics(context.seed), context)
         self._apply_load(context)
 

@@ -6,7 +6,6 @@ from typing import Any
 
 from harness.run.app.app_run import run_of
 from harness.run.context import RunContext
-from harness.run.preparation import prepare_faults
 from harness.run.scenario_run import ScenarioRun
 
 
@@ -22,6 +21,7 @@ class OpenRun(ScenarioRun):
     def carry_out(self, context: RunContext) -> None:
         """Call `ready`, then run the scenario."""
         # External clients connect as soon as `ready` has been called.
-        prepare_faults(self.scenario, context)
+        run = run_of(self.scenario)
+        run.prepare(context)
         self.ready(context)
-        run_of(self.scenario).carry_out(context)
+        run.carry_out(context)

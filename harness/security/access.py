@@ -8,10 +8,6 @@ from typing import Any
 from harness.core.deployment.spec import ClusterSpec
 from harness.security.client_properties import read_client_properties
 
-OBSERVER_CIPHERS = "DEFAULT:+ECDHE-ECDSA-AES256-GCM-SHA384"
-"""OpenSSL's cipher suites with this one moved to the end. On a TLS listener, the request proxy
-recognises the harness's observers by that order (fault_agent/proxy/tls.py)."""
-
 
 @dataclass(frozen=True, slots=True)
 class Access:
@@ -48,13 +44,3 @@ def has_client_tls(cluster: ClusterSpec) -> bool:
     """Return whether clients connect with TLS, to a built-in or a custom cluster."""
     protocol = Access("", cluster.client_config).security().get("security.protocol")
     return (protocol or cluster.security).lower().endswith("ssl")
-
-
-def why_requests_are_unseen(spec: ClusterSpec) -> str:
-    """Return why the proxy cannot read the requests of a user's program, or "".
-
-    Which listener a service uses is not known before it runs.
-    """
-    if not spec.backend.reaches_nodes:
-        return f"the brokers are {spec.backend.place}"
-    return "TLS" if has_client_tls(spec) and not spec.app_service else ""

@@ -39,6 +39,10 @@ _HOST_NAME_CHECK = "ssl.endpoint.identification.algorithm"
 _VERIFICATION = "enable.ssl.certificate.verification"
 _KEY_NAME = re.compile(r"[a-z][a-z0-9_-]*(\.[\w-]+)+|[a-z_]{1,20}", re.ASCII)
 """Other keys are never printed: they can be pieces of a secret whose continuation is broken."""
+_IDENTITY_FILES = ("ssl.keystore.location", "ssl.certificate.location", "ssl.key.location")
+_OF_LIBRDKAFKA = re.compile(
+    r"ssl\.(ca|certificate)\.|sasl\.(username|mechanisms|oauthbearer\.method)"
+)
 _PROVIDER_VARIABLE = re.compile(r"\$\{\w+:[^}]*\}")
 
 
@@ -60,6 +64,25 @@ def read_client_properties(path: Path, *, cwd: Path = Path()) -> Config:
     `cwd`, as Kafka does, and then next to the file. Raises UsageError, which never shows a secret.
     """
     return _security(_File(path, cwd, _load(path)))
+
+
+def properties_trusting(path: Path, authority: Path, *, cwd: Path) -> str:
+    """Return the text of a file with another CA, and with all its other settings.
+
+    The CA has Java's keys, unless the file has one that only librdkafka knows.
+    """
+    import javaproperties
+
+    file = _File(path, cwd, _load(path))
+    values = {
+        k: v for k, v in file.values.items() if not k.startswith(("ssl.truststore.", "ssl.ca."))
+    }
+    for name in filter(file.first_set, _IDENTITY_FILES):
+        values[name] = str(file.location(name))
+    if any(_OF_LIBRDKAFKA.match(name) for name in file.values):
+        return javaproperties.dumps(values | {"ssl.ca.location": str(authority)}, timestamp=False)
+    trust = {"ssl.truststore.location": str(authority), "ssl.truststore.type": "PEM"}
+    return javaproperties.dumps(values | trust, timestamp=False)
 
 
 def summarize_client_properties(path: Path) -> ClientConfigSummary:

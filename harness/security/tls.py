@@ -1,11 +1,9 @@
-"""TLS contexts for connections to brokers, from librdkafka's security settings."""
+"""TLS contexts for the harness's own connections, from librdkafka's security settings."""
 
 import secrets
 import ssl
 import tempfile
 from collections.abc import Mapping
-
-from harness.security.access import OBSERVER_CIPHERS
 
 
 def tls_context(security: Mapping[str, str]) -> ssl.SSLContext:
@@ -14,11 +12,10 @@ def tls_context(security: Mapping[str, str]) -> ssl.SSLContext:
     That is enough for a probe. librdkafka verifies certificates as configured.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.set_ciphers(OBSERVER_CIPHERS)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     if key := security.get("ssl.key.pem"):
-        load_identity(context, security["ssl.certificate.pem"], key)
+        _load_identity(context, security["ssl.certificate.pem"], key)
     return context
 
 
@@ -38,7 +35,28 @@ def verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
     return context
 
 
-def load_identity(context: ssl.SSLContext, chain: str, key: str) -> None:
+def serving_context(security: Mapping[str, str]) -> tuple[ssl.SSLContext, str]:
+    """Return the gateway's context for its clients, and the authority that they must trust (PEM).
+
+    If the gateway presents a client certificate, its clients must have the same. Otherwise any
+    user of this machine could act with that identity.
+    """
+    from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+    from harness.security.certificates import loopback_identity
+
+    own, context = loopback_identity("gateway"), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    key = own.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    _load_identity(context, own.certificate.public_bytes(Encoding.PEM).decode(), key.decode())
+    if chain := security.get("ssl.certificate.pem"):
+        leaf = "".join(chain.partition("-----END CERTIFICATE-----")[:2])
+        context.load_verify_locations(cadata=leaf)
+        context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        context.verify_mode = ssl.CERT_REQUIRED
+    return context, own.authority.public_bytes(Encoding.PEM).decode()
+
+
+def _load_identity(context: ssl.SSLContext, chain: str, key: str) -> None:
     """Load a certificate through a file, the only way that the ssl module offers.
 
     The key is encrypted with a password that is never stored, in case the process is killed.

@@ -42,9 +42,9 @@ def kafka() -> MockKafka:
 @pytest.fixture
 def context(kafka: MockKafka, tmp_path: Path) -> Iterator[RunContext]:
     run_dir = RunDir.create(tmp_path, scenario="short", seed=7)
-    progress = Progress()
+    progress, access = Progress(), Access(kafka.bootstrap)
     made = RunContext(
-        cluster=cast(DockerCluster, SimpleNamespace(access=Access(kafka.bootstrap))),
+        cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
         run_dir=run_dir, run_id=RUN_ID, seed=7, topics=(TOPIC,), progress=progress,
         phase=Phases(run_dir, progress), stop=threading.Event(),
     )  # fmt: skip

@@ -17,11 +17,12 @@ from aiohttp import web
 from harness.cluster.kubernetes import discovery
 from harness.cluster.kubernetes.api import Api, ApiError
 from harness.cluster.kubernetes.execution import PodContainer
-from harness.cluster.kubernetes.gateway import BrokerPort, Gateway
 from harness.cluster.kubernetes.node_shell import ContainerDown, NodeShell
 from harness.cluster.kubernetes.pod_watch import PodWatch
+from harness.cluster.kubernetes.port_forward import forwarding_gateway, require_uncut
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
+from harness.security.access import Access
 from tests.unit.fake_kubernetes import Cluster, pod
 
 POD_IS_DOWN = [
@@ -151,7 +152,8 @@ def test_a_container_is_down_only_if_kubernetes_says_so(server, api, handler, is
 
 def is_intact(gateway, exits_ns):
     try:
-        gateway.require_intact(exits_ns)
+        require_uncut(gateway, exits_ns)
+        gateway.require_intact()
     except ClusterBroken:
         return False
     return True
@@ -168,9 +170,9 @@ def is_intact(gateway, exits_ns):
 )
 def test_a_lost_tunnel_breaks_the_run_unless_its_broker_explains_it(server, handler, expected):
     server.handler = handler
-    port = BrokerPort(node_id=0, pod="main-0", port=9092, host="main-0")
-    with closing(Gateway("mock", "kafka", [port], {})) as gateway:
-        with socket.create_connection(gateway.addresses[0], timeout=60) as client:
+    pods, advertised = {0: ("main-0", 9092)}, {0: ("127.0.0.1", 1)}
+    with closing(forwarding_gateway("mock", "kafka", pods, advertised, Access(""))) as gateway:
+        with socket.create_connection(gateway.open().addresses()[0], timeout=60) as client:
             client.sendall(b"\0\0\0\x0a\0\x12\0\0\0\0\0\x01\0\0")
             with suppress(ConnectionError):
                 assert client.recv(1) == b""

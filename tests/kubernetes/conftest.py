@@ -42,7 +42,8 @@ class User:
 
     def run(self, *words, **options):
         """Return the finished command, and the verdict document."""
-        skip = () if "--agent-image" in words else ("--skip", "corrupt-batch,deadlock")
+        is_complete = "--agent-image" in words or "--app" in words
+        skip = () if is_complete else ("--skip", "corrupt-batch,deadlock")
         done = self.command(
             "run", *words, *skip, *self.cluster, "--store", self.store, "--json", **options
         )
@@ -113,7 +114,7 @@ def _base_with_this_machines_index(folder):
     (folder / "bundle.crt").write_bytes(Path(bundle).read_bytes())
     base = images.ensure_base_image(say=print)
     (folder / "Dockerfile").write_text(
-        f"FROM {base}\nCOPY bundle.crt /\nENV PIP_CERT=/bundle.crt\n"
+        f"FROM {base}\nCOPY bundle.crt /\nENV PIP_CERT=/bundle.crt SSL_CERT_FILE=/bundle.crt\n"
     )
     step("docker", "build", "-t", "kafka-chaos/harness:base", folder)
     return "kafka-chaos/harness:base"

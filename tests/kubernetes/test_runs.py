@@ -174,18 +174,16 @@ def without_credentials(user):
     clusters.apply(user.nodes, clusters.combined(user.namespace, "")[:2])
 
 
-@pytest.mark.usefixtures("without_credentials")
-def test_a_program_is_tested(user):
+@pytest.mark.parametrize("has_bug", [True, False], ids=["auto_commit", "correct"])
+def test_a_program_gets_the_whole_checklist_without_agents(user, has_bug):
     program = f"{sys.executable} {CHECKOUT}/examples/billing/billing.py"
     topics = ("--app-input", "orders", "--app-output", "invoices")
 
-    done, verdict = user.run("--app", program, *topics)
+    _, verdict = user.run("--app", program + " --auto-commit" * has_bug, *topics)
 
-    assert verdict["verdict"] == "UNKNOWN"
-    assert all("not try" in each or "--skip" in each for each in verdict["reasons"])
-    assert "not tried (partition needs privileged agent pods" in done.stderr
-    assert "× partition" not in done.stderr
-    assert "broker_kill" in confirmed(verdict)
+    states = {case["state"] for case in verdict["app"]["cases"]}
+    assert states - {"not applicable"} == {"passed", *["failed"] * has_bug}
+    assert verdict["verdict"] == ("INVALID" if has_bug else "VALID")
     assert leftovers(user) == []
 
 

@@ -29,7 +29,7 @@ NEXT_RUN = ("--app", BILLING, *TOPICS, "--app-cases", "kill-before-produce")
 # The harness is killed at a random time within this many seconds after it prints the text.
 START, LOAD, FAULT = ("— starting the cluster", 6), ("load started", 3), ("fault 1: ", 4)
 RECOVERY, READ = ("— waiting for full in-sync", 2), ("— reading every partition", 0.5)
-COPY, VERIFY = ("— copying the brokers' logs", 0.5), ("— verifying", 2)
+COPY, VERIFY = ("— collecting logs", 0.5), ("— verifying", 2)
 MOMENTS = [
     *((OF_KAFKA, each) for each in (*[START] * 3, LOAD, *[FAULT] * 6, RECOVERY, READ, COPY)),
     *((OF_KAFKA, each) for each in (VERIFY, VERIFY)),

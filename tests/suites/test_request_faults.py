@@ -24,6 +24,7 @@ from harness.core.cluster import Lease, TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.core.hit import recorded_hits
+from harness.core.proxy_rule import AgentRule
 from harness.core.wait import pause, wait_until
 from harness.journals.faults import read_faults
 from kafka_chaos import Chaos, launch
@@ -64,7 +65,7 @@ def leader(cluster):
 def load(cluster):
     """Produce in the background, and yield the list of delivery errors, with None for success."""
     config = {"enable.idempotence": True, "reconnect.backoff.max.ms": 200, "log_level": 2}
-    producer = Producer({**cluster.access.config(), **config, "client.id": "load"})
+    producer = Producer({**cluster.client_access.config(), **config, "client.id": "load"})
     stop, reports = threading.Event(), []
 
     def run():
@@ -163,8 +164,9 @@ def test_a_broker_that_was_stopped_is_hit_after_its_restart(cluster, leader):
 
 def test_packet_filters_also_apply_to_proxied_connections(cluster, leader):
     prepared, chaos = leased(cluster, "prepare"), Chaos(cluster, 1)
-    for listener in ("client", "replication"):
-        ConnectionReset(listener).prepare(prepared)
+    ConnectionReset("replication").prepare(prepared)
+    ports = [(node, *cluster.layout_of(node).ports["client"]) for node in cluster.nodes]
+    AgentRule(prepared, ports).route(reset_direct=False)
     pair, stalled = ends(cluster, leader), leased(cluster, "stall")
     try:
         with load(cluster) as reports:
@@ -259,10 +261,11 @@ def assert_confirmed(cluster, fault):
     return healed.details["hits"]
 
 
-def test_tls_observers_are_spared_and_zookeeper_mode_has_a_replication_listener():
+def test_the_gateway_reads_tls_and_spares_observers_in_zookeeper_mode():
     spec = ClusterSpec(kafka="3.9.1", metadata="zookeeper", brokers=2, security="ssl")
     with launch(spec) as secured:
         assert_confirmed(secured, ResponseDrop("Fetch", listener="replication"))
+        secured.open_entrance()
         fault, there = ConnectionReset(every_ms=50), leased(secured, "tls")
         assert fault.inject(there, secured.brokers).observed
         # Both kinds of observer: librdkafka's admin client, and plain sockets.
@@ -272,6 +275,7 @@ def test_tls_observers_are_spared_and_zookeeper_mode_has_a_replication_listener(
             pause(0.05)
         assert not fault.hits(there, secured.brokers)
 
+        assert_confirmed(secured, ResponseDrop("Produce"))
         assert_confirmed(secured, ConnectionReset(every_ms=500))
         assert_confirmed(secured, HandshakeFailure())
         assert_confirmed(secured, HandshakeFailure(how="silence"))

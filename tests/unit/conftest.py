@@ -1,14 +1,23 @@
 """What tests of the command line share."""
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
 from harness.cli import main as cli
+from harness.cluster import outside_cluster
 
 Invoke = Callable[..., tuple[int, str, str]]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_brokers_counted() -> Iterator[None]:
+    """Configuring `--bootstrap` with `--app` would connect to the hosts in tests and examples."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(outside_cluster, "count_brokers", lambda _: None)
+        yield
 
 
 @pytest.fixture

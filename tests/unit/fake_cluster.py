@@ -17,6 +17,7 @@ from harness.core.cluster import (
     Cluster,
     CutLog,
     Direction,
+    Entrance,
     Lease,
     Listener,
     NodeLayout,
@@ -74,6 +75,7 @@ class FakeCluster:
     lies: dict[str, "FakeCluster"] = field(default_factory=dict)
     asked: set[str] = field(default_factory=set)
     fault_state: dict[str, Any] = field(default_factory=dict)
+    entrance: Entrance | None = None
 
     def __post_init__(self) -> None:
         for node in range(1, self.spec.brokers + 1):
@@ -181,6 +183,14 @@ class FakeCluster:
     def leased(self, lease: Lease) -> Cluster:
         self.current_lease = lease
         return self
+
+    def open_entrance(self, *, has_aliases: bool = False) -> Entrance:
+        if self.entrance is None:
+            raise ClusterBroken("no gateway")
+        return self.entrance
+
+    def close_entrance(self) -> None:
+        self.entrance = None
 
     def layout_of(self, broker: Broker) -> NodeLayout:
         return NodeLayout(log_dirs=("/data",), gc_log="/gc.log" if self.writes_gc_log else None)

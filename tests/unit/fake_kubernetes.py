@@ -113,7 +113,7 @@ class Cluster(KubernetesCluster):
             (topic, 0): SimpleNamespace(replicas=replicas, isr=replicas, leader=replicas[0])
             for topic, replicas in listed.items()
         }
-        self.admin = self._source = self.operations = SimpleNamespace(
+        self.admin = self._source = self._whole = self.operations = SimpleNamespace(
             all_topic_names=lambda: set(listed), partitions=lambda: states, topics=lambda: [OWN],
             topic_config=lambda _: {"min.insync.replicas": "2"},
         )  # fmt: skip
@@ -123,7 +123,7 @@ class Cluster(KubernetesCluster):
         )
         self.watch = self._watch = Watch(self.found)
         self.pods = PodActions(self.found, self.spec, self.watch, self.ledger)
-        self._own_topics, self._other_topics = {OWN}, set()
+        self._own_topics, self._other_topics, self._names = {OWN}, set(), None
         self._pod_nodes = dict(enumerate(nodes))
         self._connection = SimpleNamespace(shells=dict.fromkeys(EVERYWHERE, LocalShell()))
         self._lease, self._fault_states = Lease(fault_id="1", hold_s=1.0, limit_s=30.0), {}

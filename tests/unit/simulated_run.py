@@ -1,6 +1,6 @@
 """Runs the real checklist, faults and waits in simulated time, around `program_model.Relay`.
 
-Only the edges are replaced: the clock, threads, Kafka, the request proxy and the client processes.
+Only the edges are replaced: the clock, threads, Kafka, the gateway and the client processes.
 """
 
 import math
@@ -32,7 +32,6 @@ STEP_S = 0.5
 _LONGEST_S = 30_000
 _WRITES = tuple(map(api_key, ("Produce", "OffsetCommit")))
 _FITTING = {"acks_all", "idempotent", "plain", "classic", "unwritten"}
-_PORT = 9094
 
 
 @dataclass
@@ -45,10 +44,11 @@ class Rule:
 
 
 class Proxy:
-    """The effects `watch`, `cut_off`, `refuse` and `sweep` of the agent's request proxy."""
+    """The effects `watch`, `cut_off`, `refuse` and `sweep` of an entrance of the gateway."""
 
     def __init__(self):
-        self.rules, self.leases, self.apis, self.relay = {}, defaultdict(list), Counter(), None
+        self.rules, self.apis, self.relay = {}, Counter(), None
+        self.listeners, self.gateway = dict, Fake(warnings=list)
 
     def request(self, api):
         key = api_key(api)
@@ -86,16 +86,16 @@ class Proxy:
             if number not in returned
         ]
 
-    def ask(self, lease, command, rule="", settings=None, **_):
-        if command == "proxy_arm":
-            self.leases[lease].append(self.rules.setdefault(rule, Rule(settings)))
-        for each in self.leases[lease] if command == "proxy_disarm" else ():
-            each.is_active = False
-        return {"ports": [_PORT], "journal": self._journal(self.rules.get(rule))}
+    def ask(self, command, rule, settings=None, **_):
+        if command == "arm":
+            self.rules.setdefault(rule, Rule(settings))
+        elif command == "disarm":
+            self.rules[rule].is_active = False
+        return self._journal(self.rules.get(rule))
 
     def _journal(self, rule):
         if rule is None:
-            return None
+            return {}
         members = [(GROUP, member) for member in self.relay.heard_s]
         values = {
             "group": [GROUP],
@@ -269,8 +269,7 @@ class SimulatedRun:
             return Fake(
                 spec=self.scenario.cluster, access=None, brokers=brokers, nodes=brokers,
                 lease=lease, leased=leased, fault_state=states[name], has_full_isr=lambda _: True,
-                ask_agent=lambda _, command, **given: self._proxy.ask(name, command, **given),
-                layout_of=lambda _: Fake(ports={"client": [_PORT]}, addresses=()),
+                entrance=self._proxy, open_entrance=lambda: self._proxy,
                 partition_count=lambda _: PARTITIONS,
             )  # fmt: skip
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import cache
 
+from harness.core.app.model import is_app_anomaly
 from harness.core.errors import UsageError
 from verifiers.checks.absences import Absence, RunFacts
 from verifiers.checks.checker import CHECKERS, Checker
@@ -59,6 +60,10 @@ def select_checkers(
         for name, check in CHECKERS.items()
         if check.applies_to(kind) or not is_built_in(check.find)
     }
+    for name, decision in decisions.items() if facts and facts.run.info.cluster.is_prefixed else ():
+        is_of_cluster = is_built_in(CHECKERS[name].find) and not is_app_anomaly(name)
+        if is_of_cluster and decision.state in (NOT_CHECKED, COULD_NOT_RUN):
+            decisions[name] = Decision(state=SKIPPED, why="the cluster is not judged")
     for name in decisions.keys() & (facts.run.info.skip if facts else ()):
         if decisions[name].state in (NOT_CHECKED, COULD_NOT_RUN):
             decisions[name] = replace(decisions[name], state=LEFT_OUT)

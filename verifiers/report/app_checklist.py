@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from harness.core.app.advice import Advice, Symptom, advice_lines
 from harness.core.app.case import CASES
+from harness.core.app.needs import DROPPED
 from harness.core.app.queries import RESULT, WRONG_SUMS
 from harness.core.fault import describe
 from harness.core.support.grouping import by_key
@@ -53,7 +54,23 @@ def tally(record: RunRecord) -> str:
 
 def detail(record: RunRecord, case: CaseResult) -> str:
     """Return the violations of a case, or else why it has no result."""
-    return _effects(record, _causes_in(record, case), case["name"]) or case["reason"]
+    text = _effects(record, _causes_in(record, case), case["name"]) or case["reason"]
+    return "; ".join(
+        filter(None, (text, f"imitated{_dropped(case)}" if "imitation" in case else ""))
+    )
+
+
+def imitated(record: RunRecord) -> list[str]:
+    """Return a sentence that names the cases whose fault on the brokers was imitated, if any."""
+    names = [case["name"] + _dropped(case) for case in cases(record) if "imitation" in case]
+    return [f"Imitated by the gateway, without touching a broker: {', '.join(names)}."] * bool(
+        names
+    )
+
+
+def _dropped(case: CaseResult) -> str:
+    count = case["imitation"][DROPPED]
+    return f" (it dropped {units.counted(count, 'acknowledged record')})" * bool(count)
 
 
 def _forbidden(record: RunRecord) -> list[AppCause]:

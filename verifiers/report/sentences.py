@@ -374,7 +374,12 @@ def not_checked(record: RunRecord) -> list[str]:
         # The reasons for UNKNOWN name the others.
         if is_left_out or report.verdict is not Verdict.UNKNOWN
     ]
-    if record.cluster.backend.manages_pods:
+    if record.cluster.is_prefixed:
+        lines.append(
+            "The verdict is on the program. The cluster was not judged, and its disks and logs "
+            "were not read."
+        )
+    elif record.cluster.backend.manages_pods:
         lines.append(
             "The invariants of replication do not apply, because only built-in brokers record the "
             "states of their replicas."

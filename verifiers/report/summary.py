@@ -36,7 +36,10 @@ def console_lines(record: RunRecord) -> list[str]:
         ),
         *(f"  {line}" for line in sentences.not_checked(record)),
         *(f"  {line}" for line in app_sentences.causes(record)),
-        *(f"  {line}" for line in app_checklist.by_state(record)),
+        *(
+            f"  {line}"
+            for line in (*app_checklist.by_state(record), *app_checklist.imitated(record))
+        ),
         *(f"  {line}" for line in (*app_sentences.notes(record), *_about(record))),
         *(f"  {line}" for line in error_line(report.error_table)),
     ]
@@ -135,6 +138,7 @@ def markdown(record: RunRecord) -> str:
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
         *sentences.not_checked(record),
+        *app_checklist.imitated(record),
         *error_line(report.error_table),
         *filter(None, [" ".join(app_sentences.causes(record))]),
         " ".join([*app_sentences.notes(record), rest.strip()]),

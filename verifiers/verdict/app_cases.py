@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
+from harness.core.app.needs import DROPPED
 from harness.journals.app import AppCase
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection, CaseResult
@@ -21,6 +22,11 @@ def with_cases(
         _result(c, forbidden, undecided, calm if first and c.name == first.name else ())
         for c in cases
     ]
+    for case, result in zip(cases, results, strict=True):
+        if case.is_imitated:
+            own = (fault for fault in run.journal if fault.id in case.faults)
+            batches = (batch for fault in own for batch in fault.details("heal").get(DROPPED, ()))
+            result["imitation"] = {DROPPED: sum(batch["records"] for batch in batches)}
     return {**section, "cases": results}
 
 

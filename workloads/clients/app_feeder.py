@@ -12,6 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from harness.processes.command import ShellCommand
+from harness.security.client_files import with_credentials
 from workloads.clients.app_feed import DRAIN_S, POLL_S, Feed, FeedSettings
 from workloads.clients.control import Control, main
 
@@ -39,7 +40,7 @@ class Feeder(Feed):
     def _start(self) -> None:
         own, pipe = self._settings, subprocess.PIPE
         self._command = ShellCommand(
-            own.command, own.variables, cwd=own.cwd, stdin=pipe, stdout=pipe
+            own.command, with_credentials(own.variables), cwd=own.cwd, stdin=pipe, stdout=pipe
         )
         process = self._command.process
         assert process.stdin and process.stdout  # noqa: S101, PT018 (follows from PIPE)

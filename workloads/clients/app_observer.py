@@ -30,6 +30,7 @@ from harness.history.format import read_frames
 from harness.history.recorder import Delivered, RawRecorder
 from harness.history.row_groups import BATCH_BYTES
 from harness.processes.command import ShellCommand
+from harness.security.client_files import with_credentials
 from workloads.clients.client_config import Config
 from workloads.clients.consumer import POLL_RECORDS
 from workloads.clients.control import Control, main
@@ -257,7 +258,9 @@ class Dump:
         """Run a command; return the problem, if any, and its stderr."""
         own = self._settings
         with TemporaryFile() as file:
-            command = ShellCommand(text, own.variables, cwd=own.cwd, stdout=lines, stderr=file)
+            command = ShellCommand(
+                text, with_credentials(own.variables), cwd=own.cwd, stdout=lines, stderr=file
+            )
             end_s = time.monotonic() + _DUMP_S
             while command.process.returncode is None and not control.stop.is_set():
                 if time.monotonic() > end_s:

@@ -108,6 +108,12 @@ class AppSettings(Load):
     app_may_reach: Names = setting(
         None, "Brokers of another Kafka that the program may connect to.", "HOST:PORT,…"
     )
+    app_may_read: Names = setting(
+        None,
+        "Topics of --bootstrap or --kubernetes that the program may read under their real names, "
+        "such as reference data. It cannot change them.",
+        "TOPIC,…",
+    )
     app_topic_record: Pairs = setting((), "--app-record for one topic.", "TOPIC=TEMPLATE")
     app_topic_key: Pairs = setting((), "--app-key for one topic.", "TOPIC=TEMPLATE")
     app_topic_header: Pairs = setting((), "--app-header for one topic.", "TOPIC/NAME=TEMPLATE")
@@ -227,6 +233,7 @@ class AppSettings(Load):
             "app_require",
             "app_endpoint_status",
             "app_may_reach",
+            "app_may_read",
         )
         pairs: dict[str, Callable[[str, str], str]] = {
             "app_header": stored_header, "app_topic_header": stored_header,
@@ -329,6 +336,7 @@ class AppSettings(Load):
             endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
             endpoint_statuses=self.endpoint_statuses or ENDPOINT_STATUSES,
             fails_fast=self.fail_fast,
+            readable_topics=_names(self.app_may_read),
             spread_inputs=tuple(
                 topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
             ),
@@ -453,6 +461,11 @@ class AppSettings(Load):
         self._check_topic_names()
 
     def _check_topic_names(self) -> None:
+        for topic in set(_names(self.app_may_read)) & {*self.input_topics, *self.output_topics}:
+            raise UsageError(
+                f"--app-may-read cannot name {topic}: the run writes the inputs and outputs to "
+                "topics of its own."
+            )
         for part in ("record", "key", "header", "schema"):
             known = (*self.input_topics, *(self.output_topics if part == "schema" else ()))
             for name in dict(getattr(self, f"app_topic_{part}")):

@@ -74,7 +74,6 @@ from harness.core.support.registry import registered_name
 from harness.core.support.rotation import cycled
 from harness.core.workload import WORKLOADS, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
-from harness.security.access import has_client_tls
 
 OUTAGES: tuple[Fault, ...] = (
     BrokerKill(), BrokerStop(), BrokerPause(), GcPause(), Partition(),
@@ -257,8 +256,6 @@ class Swarm:
         if not _is_built_in(fault) or registered_name(fault) in self.impossible:
             return False
         cluster = cluster_for_workload(self.scenario.cluster, self.scenario.workload)
-        if fault_traits(fault).reads_requests and has_client_tls(cluster):
-            return False
         needs = _checks_for(fault, self.scenario)
         return unmet_requirement(fault, cluster) is None and needs.isdisjoint(self.failed_checks)
 

@@ -71,11 +71,12 @@ def launch(spec: ClusterSpec, *, run: str, folder: Path, say: Say) -> DockerClus
     """
     if not spec.backend.owns_cluster:
         raise UsageError(f"Cannot start a cluster: the brokers at {spec.bootstrap} are external.")
-    fixed = range(spec.port, spec.port + spec.brokers + spec.spare_brokers) if spec.port else ()
+    first = spec.port or spec.gateway_port
+    fixed = range(first, first + spec.brokers + spec.spare_brokers) if first else ()
     for port in filter(is_in_use, fixed):
         raise UsageError(
             f"The port {port} is in use, so the program would reach another server: stop that "
-            f"server. --port {spec.port} needs one port for each broker."
+            f"server. --port {first} needs one port for each broker."
         )
     # The ports that the run chooses are free here, but the engine may be on another machine.
     attempts = stop_after_attempt(1 if spec.compose else 3)

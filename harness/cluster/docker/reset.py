@@ -32,7 +32,7 @@ def reset(cluster: DockerCluster) -> None:
         what="the end of the program's transactions",
     )
     wait_until(
-        lambda: not kafka_python.delete_all_groups(access),
+        lambda: not kafka_python.delete_groups(access),
         timeout_s=_STEP_S,
         what="the deletion of the program's groups",
     )

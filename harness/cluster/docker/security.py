@@ -10,8 +10,6 @@ import shutil
 import tempfile
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from ipaddress import IPv4Address
 from pathlib import Path
 
 from confluent_kafka import KafkaError, KafkaException
@@ -21,22 +19,18 @@ from confluent_kafka.admin import (
     ScramMechanism,
     UserScramCredentialUpsertion,
 )
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import (
     BestAvailableEncryption,
     Encoding,
     pkcs12,
 )
-from cryptography.x509.oid import NameOID
 from tenacity import retry, retry_if_exception_type, stop_after_delay, wait_fixed
 
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
 from harness.security.access import Access
+from harness.security.certificates import loopback_identity
 
-_VALIDITY = timedelta(days=30)
 _FOLDER_PREFIX = "kafka-chaos-clients-"
 _MODULES = "org.apache.kafka.common.security"
 _SCRAM = {
@@ -155,35 +149,13 @@ def _certificates() -> tuple[bytes, bytes, str]:
 
     All brokers share a certificate, because clients reach all of them on 127.0.0.1.
     """
-    now = datetime.now(UTC)
-    authority_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
-    issuer = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "kafka-chaos authority")])
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "kafka-chaos broker")])
-
-    def signed(name: x509.Name, public: ec.EllipticCurvePublicKey, extension: x509.ExtensionType,
-               *, critical: bool) -> x509.Certificate:  # fmt: skip
-        return (
-            x509.CertificateBuilder()
-            .subject_name(name)
-            .issuer_name(issuer)
-            .public_key(public)
-            .serial_number(x509.random_serial_number())
-            .not_valid_before(now - timedelta(days=1))
-            .not_valid_after(now + _VALIDITY)
-            .add_extension(extension, critical=critical)
-            .sign(authority_key, hashes.SHA256())
-        )
-
-    authority = signed(
-        issuer, authority_key.public_key(), x509.BasicConstraints(ca=True, path_length=None),
-        critical=True,
-    )  # fmt: skip
-    host_names = [x509.DNSName("localhost"), x509.IPAddress(IPv4Address("127.0.0.1"))]
-    certificate = signed(
-        subject, key.public_key(), x509.SubjectAlternativeName(host_names), critical=False
-    )
+    own = loopback_identity("broker")
     password = secrets.token_urlsafe(24)
     store = pkcs12.serialize_key_and_certificates(
-        b"broker", key, certificate, [authority], BestAvailableEncryption(password.encode())
+        b"broker",
+        own.key,
+        own.certificate,
+        [own.authority],
+        BestAvailableEncryption(password.encode()),
     )
-    return authority.public_bytes(Encoding.PEM), store, password
+    return own.authority.public_bytes(Encoding.PEM), store, password

@@ -13,12 +13,14 @@ from harness.cluster.kubernetes.api import NOT_FOUND, Api, ApiError, path_of
 from harness.cluster.kubernetes.client_access import ClientAccess
 from harness.cluster.kubernetes.discovery import FoundCluster, discover, find_resource
 from harness.cluster.kubernetes.ledger import RUN_LABEL, Changes, Ledger
+from harness.cluster.own_names import remove_own
 from harness.cluster.protocol.admin import Admin
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, KafkaChaosError, WaitTimeout
 from harness.core.support.progress import Say
 from harness.core.wait import pause, wait_until
 from harness.operations.heal_guard import HealGuard
+from harness.security.access import Access
 
 _VARIABLE = "KC_KUBERNETES_RUN"
 _GONE_S, _RETRY_S = 90.0, 2.0
@@ -53,7 +55,12 @@ def clean(spec: ClusterSpec, *, everything: bool, say: Say) -> bool:
 
 
 def remove_changes(
-    found: FoundCluster, spec: ClusterSpec, ledger: Ledger, *, say: Say, admin: Admin | None = None
+    found: FoundCluster,
+    spec: ClusterSpec,
+    ledger: Ledger,
+    *,
+    say: Say,
+    access: Access | None = None,
 ) -> None:
     """Undo a run's changes, and release its Lease. After an error, the Lease still lists them."""
     ledger.stop_renewing()
@@ -62,16 +69,19 @@ def remove_changes(
     for line in _remove_objects(found.api, changes):
         say(line)
     with ExitStack() as stack:
-        if (changes.topics or changes.agent_namespace) and not found.nodes:
+        if (changes.topics or changes.prefix or changes.agent_namespace) and not found.nodes:
             found = discover(found.api, str(spec.kubernetes))
         for node in found.nodes if changes.agent_namespace else ():
             # A pod that does not run has a new /tmp later, or none at all.
             with suppress(ClusterBroken):
                 b"".join(node.container.stream(["sh", "-c", _AGENT_FILES]))
-        if changes.topics:
-            admin = admin or Admin(stack.enter_context(closing(_await_access(found, spec))).access)
-            for name in _delete_topics(admin, changes):
+        if changes.topics or changes.prefix:
+            access = access or stack.enter_context(closing(_await_access(found, spec))).access
+            for name in _delete_topics(Admin(access), changes):
                 say(f"Deleted the topic {name}.")
+            if changes.prefix:
+                remove_own(access, changes.prefix)
+                say(f"Deleted the topics and groups that begin with {changes.prefix}")
     ledger.release()
 
 

@@ -3,7 +3,7 @@
 import base64
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -11,9 +11,10 @@ from pathlib import Path
 import javaproperties
 
 from harness.cluster.broker_properties import listeners, security_protocol, split_list
+from harness.cluster.gateway import Gateway
 from harness.cluster.kubernetes.api import FORBIDDEN, ApiError, path_of
 from harness.cluster.kubernetes.discovery import FoundCluster
-from harness.cluster.kubernetes.gateway import BrokerPort, Gateway
+from harness.cluster.kubernetes.port_forward import Pods, forwarding_gateway
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.cluster import Address
 from harness.core.deployment.spec import ClusterSpec
@@ -29,12 +30,13 @@ _LOCAL_HOSTS = ("localhost", "127.", "0.0.0.0", "[::")  # noqa: S104 (nothing is
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Listener:
-    """`security` has librdkafka's settings. `advertised` is by node id."""
+    """`security` has librdkafka's settings, from the user's `properties` if there are any."""
 
     name: str
     security: Mapping[str, str] = field(repr=False)
+    properties: str | None
     advertised: Mapping[int, Address]
-    ports: list[BrokerPort]
+    pods: Pods
 
 
 class ClientAccess:
@@ -43,34 +45,40 @@ class ClientAccess:
     Attributes:
         addresses: by node id, where this machine reaches each broker.
         route: a description for the user.
+        gateway: it runs if the brokers cannot be reached directly, or after `open_gateway`.
     """
 
     def __init__(self, found: FoundCluster, spec: ClusterSpec) -> None:
         self.folder = Path(tempfile.mkdtemp(prefix="kafka-chaos-kubernetes-"))
         self._found = found
-        self._gateway: Gateway | None = None
+        self.gateway: Gateway | None = None
         try:
-            self.addresses, security, self.route = self._connect(spec)
+            self.addresses, self.access, self.route = self._connect(spec)
         except BaseException:
             self.close()
             raise
-        bootstrap = ",".join(f"{host}:{port}" for host, port in self.addresses.values())
-        properties = None
-        if security.get(_PROTOCOL, "PLAINTEXT") != "PLAINTEXT":
-            properties = self._write("client.properties", javaproperties.dumps(security))
-        self.access = Access(bootstrap, properties)
 
-    def require_intact(self, exits_ns: Mapping[int, Sequence[int]]) -> None:
-        if self._gateway:
-            self._gateway.require_intact(exits_ns)
+    def open_gateway(self) -> Gateway:
+        self.gateway = self.gateway or Gateway(self.addresses, self.access)
+        return self.gateway
 
     def close(self) -> None:
-        gateway, self._gateway = self._gateway, None
-        if gateway:
-            gateway.close()
+        self._close_gateway()
         shutil.rmtree(self.folder, ignore_errors=True)
 
-    def _connect(self, spec: ClusterSpec) -> tuple[Mapping[int, Address], Mapping[str, str], str]:
+    def _close_gateway(self) -> None:
+        gateway, self.gateway = self.gateway, None
+        if gateway:
+            gateway.close()
+
+    def _access(self, listener: _Listener) -> Access:
+        bootstrap = ",".join(f"{host}:{port}" for host, port in listener.advertised.values())
+        if listener.security.get(_PROTOCOL, "PLAINTEXT") == "PLAINTEXT":
+            return Access(bootstrap)
+        text = javaproperties.dumps(listener.security)
+        return Access(bootstrap, listener.properties or self._write("client.properties", text))
+
+    def _connect(self, spec: ClusterSpec) -> tuple[Mapping[int, Address], Access, str]:
         usable = list(self._listeners(spec))
         if not usable:
             raise UsageError(
@@ -82,18 +90,22 @@ class ClientAccess:
             hosts = (host for host, _ in each.advertised.values())
             is_local = any(not host or host.startswith(_LOCAL_HOSTS) for host in hosts)
             if not is_local and not self._problem(each.advertised, each.security, _DIRECT_S):
-                return each.advertised, each.security, f"the listener {each.name}"
+                return each.advertised, self._access(each), f"the listener {each.name}"
         problems = []
         for each in usable:
-            gateway = Gateway(
-                str(spec.kube_context), self._found.namespace, each.ports, each.security
+            # Without a host, a broker advertises that of its pod.
+            named = {
+                n: (host or each.pods[n][0], port) for n, (host, port) in each.advertised.items()
+            }
+            self.gateway = forwarding_gateway(
+                str(spec.kube_context), self._found.namespace, each.pods, named, self._access(each)
             )
-            self._gateway, security = gateway, _without_tls(each.security)
-            if not (problem := self._problem(gateway.addresses, security, _GATEWAY_S)):
-                return gateway.addresses, security, f"a port forward to the listener {each.name}"
-            problems.append(f"{each.name}: {gateway.last_error() or problem}")
-            self._gateway = None
-            gateway.close()
+            entrance = self.gateway.open()
+            addresses, access = entrance.addresses(), entrance.access
+            if not (problem := self._problem(addresses, access.security(), _GATEWAY_S)):
+                return addresses, access, f"a port forward to the listener {each.name}"
+            problems.append(f"{each.name}: {(problem, *self.gateway.warnings())[-1]}")
+            self._close_gateway()
         raise ClusterBroken(f"No listener of {spec.kubernetes} responds. {'; '.join(problems)}")
 
     def _problem(
@@ -116,32 +128,32 @@ class ClientAccess:
         first = brokers[0]
         known = listeners(first.properties["listeners"])
         controllers = split_list(first.properties.get("controller.listener.names", ""))
-        given = self._given_security(spec)
+        file = self._given_file(spec)
+        given = None if file is None else Access("", file).security()
         for name in sorted(known, key=lambda name: known[name][1] == first.node.replication_port):
             protocol = security_protocol(first.properties, name)
+            security: Mapping[str, str] | None
             if given is not None:
                 security = given if given.get(_PROTOCOL, "PLAINTEXT") == protocol else None
             else:
                 security = self._found_security(protocol, known[name][1])
-            advertised, ports = {}, []
+            advertised, pods = {}, {}
             for broker in brokers:
                 bound = listeners(broker.properties["listeners"])
                 shown = bound | listeners(broker.properties.get("advertised.listeners", ""))
                 if name in bound and "${" not in shown[name][0]:
-                    node_id, pod = broker.node.node_id, broker.node.service
-                    advertised[node_id] = shown[name]
-                    host = shown[name][0] or pod
-                    ports.append(
-                        BrokerPort(node_id=node_id, pod=pod, port=bound[name][1], host=host)
-                    )
-            if security is not None and name not in controllers and len(ports) == len(brokers):
-                yield _Listener(name=name, security=security, advertised=advertised, ports=ports)
+                    advertised[broker.node.node_id] = shown[name]
+                    pods[broker.node.node_id] = broker.node.service, bound[name][1]
+            if security is not None and name not in controllers and len(pods) == len(brokers):
+                yield _Listener(
+                    name=name, security=security, properties=file, advertised=advertised, pods=pods
+                )
 
-    def _given_security(self, spec: ClusterSpec) -> Mapping[str, str] | None:
+    def _given_file(self, spec: ClusterSpec) -> str | None:
         path = spec.client_config
         if path is None and (text := self._secret(USER).get("client.properties")):
             path = self._write("secret.properties", text)
-        return None if path is None else Access("", path).security()
+        return path
 
     def _found_security(self, protocol: str, port: int) -> Mapping[str, str] | None:
         """Return the settings for a listener from Strimzi's Secrets; None if they lack any."""
@@ -180,8 +192,3 @@ class ClientAccess:
     def _write(self, name: str, text: str) -> str:
         (self.folder / name).write_text(text, encoding="utf-8")
         return str(self.folder / name)
-
-
-def _without_tls(security: Mapping[str, str]) -> dict[str, str]:
-    sasl = {key: value for key, value in security.items() if key.startswith("sasl.")}
-    return {_PROTOCOL: "SASL_PLAINTEXT", **sasl} if sasl else {}

@@ -12,6 +12,7 @@ from confluent_kafka import KafkaError
 
 from harness.cluster.agentless_cluster import AgentlessCluster
 from harness.cluster.broker_properties import listeners, security_protocol
+from harness.cluster.gateway import OwnNames
 from harness.cluster.kubernetes.client_access import ClientAccess
 from harness.cluster.kubernetes.discovery import FoundCluster
 from harness.cluster.kubernetes.evidence import PodEvidence
@@ -20,6 +21,7 @@ from harness.cluster.kubernetes.ledger import Ledger
 from harness.cluster.kubernetes.node_shell import ContainerDown, NodeShell
 from harness.cluster.kubernetes.pod_actions import PodActions
 from harness.cluster.kubernetes.pod_watch import PodWatch
+from harness.cluster.kubernetes.port_forward import require_uncut
 from harness.cluster.node import Node
 from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.admin_requests import error_code
@@ -56,6 +58,7 @@ class Connection:
     shells: Mapping[int, NodeShell]
     evidence: PodEvidence
     close: Callable[[], None]
+    names: OwnNames | None = None
 
 
 class _RecordingAdmin(Admin):
@@ -93,9 +96,16 @@ class KubernetesCluster(AgentlessCluster):
     """
 
     def __init__(self, spec: ClusterSpec, folder: Path, connection: Connection) -> None:
-        access = connection.clients.access
+        clients, names = connection.clients, connection.names
+        own = clients.open_gateway().open(names) if names else None
+        access = own.access if own else clients.access
         super().__init__(spec, folder, access=access, admin_access=access)
-        self.admin = self._source = _RecordingAdmin(access, spec.kafka, connection.ledger)
+        self._addresses = own.addresses() if own else clients.addresses
+        self._gateway, self._names = clients.gateway, names
+        # Unlike `admin`, it sees every topic under its real name.
+        self._whole: Admin = _RecordingAdmin(clients.access, spec.kafka, connection.ledger)
+        if not own:
+            self.admin = self._source = self._whole
         self._own_topics = connection.ledger.changes.topics.keys()
         self._connection, self._watch = connection, connection.watch
         self._evidence = connection.evidence
@@ -118,11 +128,13 @@ class KubernetesCluster(AgentlessCluster):
         return self._pod_nodes[broker.node_id].node
 
     def address_of(self, broker: Broker) -> Address | None:
-        return self._connection.clients.addresses.get(broker.node_id)
+        return self._addresses.get(broker.node_id)
 
     def require_routes(self) -> None:
         exits_ns = {n: [each.seen_ns for each in self._watch.exits(n)] for n in self._pod_nodes}
-        self._connection.clients.require_intact(exits_ns)
+        if self._gateway:
+            require_uncut(self._gateway, exits_ns)
+        super().require_routes()
 
     def quorum(self) -> QuorumState | None:
         def is_unready(broker: Broker) -> bool:
@@ -149,10 +161,14 @@ class KubernetesCluster(AgentlessCluster):
         """
         brokers = [broker for broker in self.brokers if broker.node_id not in down]
         stored = set[str]().union(*in_parallel([partial(self._topics_on, b) for b in brokers]))
-        if (names := self.admin.all_topic_names()) is None:
+        if (names := self._whole.all_topic_names()) is None:
             raise ClusterBroken("No broker lists the cluster's topics.")
-        self._other_topics |= (stored | names) - INTERNAL_TOPICS - self._own_topics
-        if self._other_topics and (hidden := stored - names - self._own_topics):
+        prefixes = (self._names.prefix,) if self._names else ()
+        foreign = {
+            name for name in stored | names if not name.startswith(prefixes)
+        } - self._own_topics
+        self._other_topics |= foreign - INTERNAL_TOPICS
+        if self._other_topics and (hidden := foreign - names):
             raise UsageError(
                 f"The brokers' disks have topics that Kafka does not show to the run's user "
                 f"({len(hidden):,}), so no fault is known to be safe for them. Allow that user "
@@ -169,7 +185,7 @@ class KubernetesCluster(AgentlessCluster):
     def health(self) -> Health:
         pods = {node.node_id: self.pods.pod_of(node) for node in self.nodes}
         unready = frozenset(n for n, pod in pods.items() if not (pod and pod.is_ready))
-        return Health(unready=unready, partitions=self._source.partitions(), quorum=self.quorum())
+        return Health(unready=unready, partitions=self._whole.partitions(), quorum=self.quorum())
 
     def await_health(self, down: Collection[int] = ()) -> Health:
         """Wait until only the nodes that are `down` have problems, or raise ClusterBroken."""
@@ -201,7 +217,7 @@ class KubernetesCluster(AgentlessCluster):
             if not (present := {topic for topic, _ in health.partitions}) and others:
                 return "No broker lists the partitions of the other topics."
             shared = (others | INTERNAL_TOPICS) & present if others else ()
-            min_isr = {t: int(self.admin.topic_config(t)["min.insync.replicas"]) for t in shared}
+            min_isr = {t: int(self._whole.topic_config(t)["min.insync.replicas"]) for t in shared}
         except KafkaChaosError as error:
             is_named = any(topic in str(error) for topic in self._other_topics)
             return "The settings of the other topics cannot be read." if is_named else str(error)
@@ -308,18 +324,23 @@ class KubernetesCluster(AgentlessCluster):
     def copy_replicas(
         self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES
     ) -> None:
+        if self._names:
+            # The cluster is not judged.
+            return
         own = INTERNAL_TOPICS | self._own_topics
         self._other_topics |= self._evidence.copy_logs(
             self._folder, topics, own, self.quorum(), limit_bytes=limit_bytes
         )
 
     def save_logs(self) -> None:
+        if self._names:
+            return
         with suppress(KafkaChaosError):
             self.other_topics()
         self._evidence.save_server_logs(self._folder, self._own_topics, self._other_topics)
 
     def missing_evidence(self) -> list[str]:
-        return self._evidence.problems()
+        return [] if self._names else self._evidence.problems()
 
     def shut_down(self) -> None:
         """Remove the run's topics and whatever else it has added, and leave the brokers running."""

@@ -15,6 +15,7 @@ from harness.cluster.kubernetes.evidence import PodEvidence
 from harness.cluster.kubernetes.ledger import Ledger
 from harness.cluster.kubernetes.node_shell import NodeShell
 from harness.cluster.kubernetes.pod_watch import PodWatch
+from harness.cluster.own_names import choose_names
 from harness.cluster.protocol.admin import Admin
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
@@ -56,7 +57,7 @@ def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> KubernetesCluster:
             cleanup.remove_changes(resource, spec, left, say=say)
         found = discover(api, str(spec.kubernetes))
         spec = found.describe(spec)
-        connection = _open(found, spec, stack)
+        connection = _open(found, spec, stack, say)
         cluster = KubernetesCluster(spec, folder, connection)
         _check(cluster, connection, say)
         if spec.agent_image:
@@ -67,7 +68,7 @@ def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> KubernetesCluster:
             agents.start(hosts)
             cluster = AgentPodCluster(spec, folder, connection, agents)
         cluster.other_topics()
-        for broker in cluster.brokers:
+        for broker in () if spec.is_prefixed else cluster.brokers:
             cluster.keep_settings(broker, cluster.admin.broker_config(broker.node_id))
     except BaseException:
         stack.close()
@@ -75,7 +76,7 @@ def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> KubernetesCluster:
     return cluster
 
 
-def _open(found: FoundCluster, spec: ClusterSpec, stack: ExitStack) -> Connection:
+def _open(found: FoundCluster, spec: ClusterSpec, stack: ExitStack, say: Say) -> Connection:
     clients = stack.enter_context(closing(ClientAccess(found, spec)))
     ledger = Ledger.acquire(found)
     guard = cleanup.guard(spec, ledger.changes.token, limit_s=_FOR_EVER_S, folder=clients.folder)
@@ -83,16 +84,19 @@ def _open(found: FoundCluster, spec: ClusterSpec, stack: ExitStack) -> Connectio
     @stack.callback
     def remove_changes() -> None:
         try:
-            admin = Admin(clients.access)
             # An operation may have created a topic again, under another id.
             ledger.changes.topics.update(dict.fromkeys(ledger.changes.topics))
-            cleanup.remove_changes(found, spec, ledger, say=lambda _: None, admin=admin)
+            cleanup.remove_changes(found, spec, ledger, say=lambda _: None, access=clients.access)
         except BaseException:
             # It keeps trying for five minutes.
             guard.trigger()
             raise
         guard.dismiss()
 
+    names = choose_names(spec, Admin(clients.access), say) if spec.is_prefixed else None
+    if names:
+        ledger.changes.prefix = names.prefix
+        ledger.save()
     watch = stack.enter_context(closing(PodWatch(found)))
     shells = {
         each.node.node_id: stack.enter_context(closing(NodeShell(each.container)))
@@ -101,7 +105,7 @@ def _open(found: FoundCluster, spec: ClusterSpec, stack: ExitStack) -> Connectio
     evidence = stack.enter_context(closing(PodEvidence(found, watch, shells, clients.folder)))
     return Connection(
         found=found, clients=clients, ledger=ledger, watch=watch, shells=shells, evidence=evidence,
-        close=stack.close,
+        close=stack.close, names=names,
     )  # fmt: skip
 
 

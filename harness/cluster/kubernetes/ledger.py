@@ -31,6 +31,7 @@ class Changes:
     Attributes:
         token: identifies the run.
         topics: the id of each topic by name; None while it is being created.
+        prefix: that of a program's topics and groups.
         annotations: the path of an object, and the name of its annotation.
         cordons: the names of Kubernetes nodes.
         agent_namespace: where its agent pods are, if it has any.
@@ -38,6 +39,7 @@ class Changes:
 
     token: str = field(default_factory=lambda: secrets.token_hex(4))
     topics: dict[str, str | None] = field(default_factory=dict)
+    prefix: str | None = None
     annotations: list[list[str]] = field(default_factory=list)
     cordons: list[str] = field(default_factory=list)
     agent_namespace: str | None = None

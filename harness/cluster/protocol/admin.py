@@ -49,7 +49,7 @@ from harness.core.version import (
 )
 from harness.core.view import PartitionState
 from harness.core.wait import occurs, wait_until
-from harness.security.access import OBSERVER_CIPHERS, Access
+from harness.security.access import Access
 
 log = logging.getLogger(__name__)
 
@@ -58,7 +58,6 @@ T = TypeVar("T")
 CLIENT_CONFIG = {
     # Request faults spare this client id.
     "client.id": "kafka-chaos",
-    "ssl.cipher.suites": OBSERVER_CIPHERS,
     # Short timeouts, so that a request is soon retried on another broker during a fault.
     "socket.timeout.ms": "3000",
     "socket.connection.setup.timeout.ms": "2000",

@@ -123,12 +123,13 @@ def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tup
         return tuple(member for member, error in errors.items() if error is NoError)
 
 
-def delete_all_groups(access: Access) -> list[str]:
-    """Try to delete every group, after removing its classic members. Return the groups found."""
+def delete_groups(access: Access, prefix: str = "") -> list[str]:
+    """Try to delete the groups with a prefix, after removing their classic members; list them."""
     with _connected(access, "delete the groups") as client:
         from kafka.admin import MemberToRemove
 
-        groups = [group["group_id"] for group in client.list_groups()]
+        listed = (group["group_id"] for group in client.list_groups())
+        groups = [group for group in listed if group.startswith(prefix)]
         for group in groups:
             members = [
                 MemberToRemove(

@@ -74,6 +74,7 @@ class Case:
         needs_members: every instance must have had time to join its group.
         waits_for_timeout: it lasts for the program's session timeout.
         is_on_request: it runs only if the user names it.
+        imitation: the case to try instead, if the cluster cannot have the fault.
     """
 
     name: str
@@ -105,6 +106,7 @@ class Case:
     is_rolling: bool = False
     during: Callable[[Attempt], Facts] = lambda _: {}
     is_over: Callable[[Attempt], bool] = lambda _: False
+    imitation: "Case | None" = None
 
 
 CASES: Registry[Case] = Registry("case", "faults.cases")

@@ -150,6 +150,7 @@ class AppSpec:
         fails_fast: no further case is tried once one has failed.
         spread_inputs: the topics whose record keys do not follow `key_of`, such as UUIDs.
         queries: with them, results are compared, and no input needs to come out.
+        readable_topics: those of a running cluster that it may read under their real names.
         close_windows_s: how far the event time jumps before each comparison.
     """
 
@@ -176,6 +177,7 @@ class AppSpec:
     spread_inputs: tuple[str, ...] = ()
     queries: Queries | None = None
     close_windows_s: float | None = None
+    readable_topics: tuple[str, ...] = ()
 
     @property
     def inputs(self) -> tuple[str, ...]:
@@ -245,16 +247,6 @@ class Instances(Protocol):
         """Empty the state directory of an instance; return the number of entries removed."""
 
 
-class Connections(Protocol):
-    """The connections of a program's processes on this machine to the brokers."""
-
-    def can_reset(self) -> bool:
-        """Return whether a socket of the program has been accessible to the run."""
-
-    def reset(self) -> int:
-        """Reset and count the connections to the broker that has had the fewest resets."""
-
-
 class Expiry(Protocol):
     """Deletes records of the first input topic. No input may be sent during a call."""
 
@@ -297,10 +289,8 @@ class Application(Protocol):
     def instances(self) -> Instances: ...
 
     @property
-    def connections(self) -> Connections | None: ...
-
-    @property
-    def routes(self) -> ProgramRoutes: ...
+    def routes(self) -> ProgramRoutes | None:
+        """Those of a service. A command uses the cluster's entrance instead."""
 
     @property
     def endpoint(self) -> Endpoint | None: ...

@@ -22,6 +22,8 @@ PART = "part"
 """The key of the service, broker, moment or API that an attempt was for."""
 REREAD = "has_reread"
 """The key that says that the program fetched its offsets again, although no instance had exited."""
+DROPPED = "dropped"
+"""The key of the batches that an imitated leader has acknowledged, and not written."""
 ALL_REQUESTS = "of all requests"
 """The part of an error case that is not limited to one API."""
 
@@ -89,6 +91,11 @@ def _commit_while_held(facts: Facts, evidence: CaseEvidence) -> str:
 def _new_leader(facts: Facts, _: CaseEvidence) -> str:
     if not facts.get("is_deposed"):
         return "no other broker took over as leader"
+    if facts.get("unreplicated"):
+        return (
+            "the program does not use acks=all, but a topic with one replica cannot lose a write "
+            "with its leader; use a cluster of three brokers, or acks=all"
+        )
     return "" if facts.get("has_written") else "the program sent nothing to that leader"
 
 

@@ -1,7 +1,9 @@
-"""What the request proxy has seen of a user's program."""
+"""What the gateway has seen of a user's program."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+
+from harness.core.cluster import Broker
 
 _DEFAULT_SESSION_S = 45.0
 _HEARTBEATS = (
@@ -22,7 +24,7 @@ class AppProfile:
     """The settings that a program's requests show. It may have several clients.
 
     Attributes:
-        unseen: why its requests cannot be read. Only `groups` is known then, from the brokers.
+        unseen: in runs before release 1.4.0, why its requests could not be read.
         libraries: names with versions, as the clients report them (KIP-511).
         framework: a name in `harness.core.app.frameworks`, if its requests show one.
         session_timeout_s, transaction_timeout_s: the longest of any client.
@@ -43,7 +45,7 @@ class AppProfile:
     @property
     def is_member(self) -> bool:
         """Whether a group assigns its partitions."""
-        return bool(self.groups) if self.unseen else any(api in self.apis for api in _HEARTBEATS)
+        return any(api in self.apis for api in _HEARTBEATS)
 
     @property
     def takeover_s(self) -> float:
@@ -102,7 +104,7 @@ class Membership:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProgramRoutes:
-    """Where the proxy finds the program's requests.
+    """Where the agent's proxy finds the requests of a service.
 
     Attributes:
         ports: the node id and port of each listener that it may use.
@@ -115,6 +117,9 @@ class ProgramRoutes:
     addresses: tuple[str, ...] = ()
     other_addresses: tuple[str, ...] = ()
     own_prefix: str = "kafka-chaos-"
+
+    def ports_of(self, nodes: Sequence[Broker]) -> list[tuple[Broker, int]]:
+        return [(node, port) for node in nodes for own, port in self.ports if own == node.node_id]
 
     def senders(self) -> dict[str, object]:
         """Return the settings that limit a rule of the proxy to the program."""

@@ -26,8 +26,11 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
         entered = (name for command in setup.commands.values() for name in exec_targets(command))
         hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname, *entered)
         cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
+    if app and not cluster.backend.owns_cluster:
+        cluster = replace(cluster, is_prefixed=True, readable_topics=app.readable_topics)
     if not cluster.is_ours:
         return cluster
+    cluster = cluster.behind_gateway() if app and app.command else cluster
     cluster = cluster_for_workload(cluster, scenario.workload)
     for fault in scheduled_faults(scenario.schedule):
         if adapt := fault_hooks(fault).adapt_cluster:

@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from string import ascii_lowercase
 from typing import Literal
 
@@ -29,6 +29,8 @@ MAX_BROKERS = 9
 MAX_LOG_DIRS = 8
 MIN_DISK_MIB = 64
 DEFAULT_AGENT_NAMESPACE = "kafka-chaos"
+NAME_PREFIX = "kafka-chaos-"
+"""Every topic and group of a run on a cluster that it did not create begins with this."""
 KUBERNETES_FIELDS = (
     "kubernetes", "kube_context", "allow_other_topics", "agent_image", "agent_namespace",
 )  # fmt: skip
@@ -132,6 +134,10 @@ class ClusterSpec:
         spare_brokers: further brokers whose JVMs start only when they join, for `broker_replace`.
         fake_clock: preload libfaketime into the JVMs, as `clock_jump` needs.
         samples_replicas: record each replica's offsets inside its JVM, as most invariants need.
+        gateway_port: `port`, if the gateway listens there instead of the brokers.
+        is_prefixed: a program runs on a cluster that the run did not create. It has names of its
+            own there, and only the program is judged.
+        readable_topics: the topics that it may read under their real names.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
     """
@@ -168,8 +174,8 @@ class ClusterSpec:
     )
     bootstrap: str | None = setting(
         None,
-        "Use running brokers outside Docker: host:port,…. Nothing is started, and the only "
-        "available fault is own_command, which runs your commands.",
+        "Use running brokers: host:port,…. Nothing is started. Faults hit the clients' requests "
+        "or the program, and only own_command can hit the brokers.",
         "HOST:PORT,…",
     )
     kubernetes: str | None = setting(
@@ -246,6 +252,9 @@ class ClusterSpec:
     app_endpoint: str | None = None
     samples_replicas: bool = True
     pods: PodFacts | None = None
+    gateway_port: int = 0
+    is_prefixed: bool = False
+    readable_topics: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if isinstance(self.compose, list | tuple):
@@ -430,6 +439,10 @@ class ClusterSpec:
                 f"The admin client of Kafka {self.kafka} cannot create a SCRAM user "
                 f"({'.'.join(map(str, first))} can): use --sasl plain."
             )
+
+    def behind_gateway(self) -> "ClusterSpec":
+        """Return the cluster for clients that use the gateway, which then takes the fixed ports."""
+        return replace(self, port=0, gateway_port=self.port) if self.port else self
 
     @property
     def rack_names(self) -> tuple[str, ...]:

@@ -7,10 +7,11 @@ from typing import Any
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import AppSpec
 from harness.core.fault import fault_traits
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.workload_hooks import workload_hooks
-from harness.run.app.applicability import why_untried
+from harness.run.app.applicability import as_tried, why_untried
 from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
 from harness.run.app.session import AppSession
@@ -47,10 +48,18 @@ class AppRun(ScenarioRun):
 
     def _possible_steps(self, seed: int) -> Sequence[Step]:
         return [
-            step
+            as_tried(step, self.scenario, self.spec)
             for step in plan(self.scenario, seed)
             if not (step.case and why_untried(step.case, self.scenario, self.spec))
         ]
+
+    def prepare(self, context: RunContext) -> None:
+        if self.spec.command:
+            faults = (step.fault for step in self._possible_steps(context.seed))
+            context.cluster.open_entrance(
+                has_aliases=any(fault_hooks(f).uses_aliases for f in faults)
+            )
+        ScenarioRun.prepare(self, context)
 
     def _apply_load(self, context: RunContext) -> None:
         scenario, steps = self.scenario, plan(self.scenario, context.seed)

@@ -9,13 +9,15 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import product
 
+from harness.core.app.case import Case
 from harness.core.app.needs import ALL_REQUESTS, why_no_interval
 from harness.core.app.traffic import AppProfile
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist, Mix
 from harness.journals.app import FAIL_FAST, STOPPED, AppCase
 from harness.run.app.actions import EndCase, Report, Steps, Wait
-from harness.run.app.applicability import Untried, limit_s, why_untried
+from harness.run.app.applicability import Untried, as_tried, limit_s, why_untried
 from harness.run.app.attempts import Attempts, Tried
 from harness.run.app.session import AppSession
 from harness.run.app.suspicion import Suspicion
@@ -46,7 +48,8 @@ class ChecklistRun:
         now_ns: Callable[[], int],
     ) -> None:
         self._scenario, self._schedule, self._app, self._context = scenario, schedule, app, context
-        self._cases = [Tried(n, step, step.case) for n, step in enumerate(steps, 1) if step.case]
+        tried = (as_tried(step, scenario, app.spec) for step in steps)
+        self._cases = [Tried(n, step, step.case) for n, step in enumerate(tried, 1) if step.case]
         self.first = next((each for each in self._cases if each.case.is_first), None)
         self.shortcut = ""
         self.attempts = Attempts(
@@ -88,6 +91,7 @@ class ChecklistRun:
             faults=tuple(tried.faults), from_ns=suspicion.from_ns, suspected=suspected or None,
             need=case.need, parts=tuple(tried.parts) if case.need else None,
             observed=tried.observed if case.need else None,
+            is_imitated=(bool(tried.faults) and _is_imitation(case)) or None,
         )  # fmt: skip
         yield Report(suspicion.lines(case, until_ns) if suspected else (), line)
         if suspected and app.spec.fails_fast and (self._pending or self._schedule.rest):
@@ -181,7 +185,7 @@ class ChecklistRun:
         case, app = tried.case, self._app
         part = f"of {part}" if case.need == "errors" and part != ALL_REQUESTS else part
         place = f"{len(self._cases) - len(self._pending) + 1} of {len(self._cases)}"
-        line = f"case {place}: {case.name} {part}".rstrip()
+        line = f"case {place}: {case.name} {part}".rstrip() + " (imitated)" * _is_imitation(case)
         line += f", for {tried.step.hold_s:g} s (--app-outage)" if case.outage_s else ""
         if case.is_first:
             return line
@@ -192,3 +196,7 @@ class ChecklistRun:
         attempts = {"fatal-errors": 12, "retriable-errors": 5}
         left_s = sum(mean_s * attempts.get(c.case.name, 1) + self._waits_s(c) for c in possible)
         return f"{line} · about {math.ceil(left_s / 60)} min of cases left"
+
+
+def _is_imitation(case: Case) -> bool:
+    return fault_hooks(case.fault).uses_aliases

@@ -48,7 +48,7 @@ class CommitRhythm:
     def note(
         self, place: Place, time_ns: int, fetches: tuple[int | None, int | None] = (0, 0)
     ) -> None:
-        """`fetches` counts those requests before and after the commit, if they can be seen."""
+        """`fetches` counts those requests before and after the commit; None at first."""
         last_ns, earlier = self._latest.get(place, (0, None))
         if earlier is not None and earlier == fetches[1]:
             own = self._intervals_ns.setdefault(place, deque(maxlen=_REMEMBERED))
@@ -88,22 +88,12 @@ class CommitRhythm:
 
 
 class CommitWatch:
-    """`groups` are the groups that have appeared since the watch was created, oldest first.
-
-    If the cluster `is_shared` with other people, they must also have committed on an input.
-    """
+    """`groups` are the groups that have appeared since the watch was created, oldest first."""
 
     def __init__(
-        self,
-        access: Access,
-        admin: Admin,
-        spec: AppSpec,
-        record: Callable[[AppEvent], None],
-        *,
-        is_shared: bool = False,
+        self, access: Access, admin: Admin, spec: AppSpec, record: Callable[[AppEvent], None]
     ) -> None:
         self.groups: list[str] = []
-        self._is_shared = is_shared
         self._access, self._spec, self._record = access, spec, record
         self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
         self._offsets: dict[tuple[str, str], dict[int, int]] = {}
@@ -113,10 +103,10 @@ class CommitWatch:
         with suppress(KafkaChaosError):
             self._others = set(group_ids(access))
 
-    def sample(self, count_requests: Callable[[], Mapping[str, int] | None]) -> None:
+    def sample(self, count_requests: Callable[[], Mapping[str, int]]) -> None:
         """Journal the offsets that have changed. A broker that does not respond is skipped.
 
-        `count_requests` returns the numbers of the program's requests by API, if they are seen.
+        `count_requests` returns the numbers of the program's requests by API.
         """
         if not self._offsets or time.monotonic() > self._listed_s + _LIST_EVERY_S:
             self.list_groups()
@@ -138,7 +128,7 @@ class CommitWatch:
                 changed += [((topic, n), now_ns) for n, _ in offsets.items() - before.items()]
         self._complete_s = began_s if is_complete else self._complete_s
         # The older count is from before the previous sample, which lacked these commits.
-        fetches = self._fetches[0], _fetches_in(count_requests())
+        fetches = self._fetches[0], count_requests().get("OffsetFetch", 0)
         for place, time_ns in changed:
             self.rhythm.note(place, time_ns, fetches)
         self._fetches += [fetches[1]] if is_complete else []
@@ -146,10 +136,10 @@ class CommitWatch:
             # The commits of the newer groups are not seen.
             self.rhythm.forget()
 
-    def _count_commits(self, requests: Mapping[str, int] | None) -> None:
+    def _count_commits(self, requests: Mapping[str, int]) -> None:
         """The topics behind a feed are not known, so one commit of each instance makes a round."""
-        commits = sum((requests or {}).get(api, 0) for api in ("OffsetCommit", "TxnOffsetCommit"))
-        fetches = self._fetches[0], _fetches_in(requests)
+        commits = sum(requests.get(api, 0) for api in ("OffsetCommit", "TxnOffsetCommit"))
+        fetches = self._fetches[0], requests.get("OffsetFetch", 0)
         if commits >= self._counted + self._spec.instances:
             self._counted = commits
             self.rhythm.note((FEED, -1), time.monotonic_ns(), fetches)
@@ -163,14 +153,7 @@ class CommitWatch:
         self._listed_s = time.monotonic()
         with suppress(KafkaChaosError):
             new = sorted(set(group_ids(self._access)).difference(self._others, self.groups))
-            self.groups = [*self.groups, *filter(self._is_programs, new)]
-
-    def _is_programs(self, group: str) -> bool:
-        partitions = range(self._spec.partitions)
-        return not self._is_shared or any(
-            self._admin.group_offsets(group, topic, partitions, timeout_s=_REQUEST_S)
-            for topic in self._spec.inputs
-        )
+            self.groups = [*self.groups, *new]
 
     def may_get_again(self, place: Place, offset: int | None) -> bool:
         """Return whether the program has a group, and has not committed past an input."""
@@ -182,7 +165,3 @@ class CommitWatch:
     def committing(self) -> list[str]:
         """The groups that have committed an offset of the input topic."""
         return [group for group, topic in self._offsets if topic == self._spec.input]
-
-
-def _fetches_in(requests: Mapping[str, int] | None) -> int | None:
-    return None if requests is None else requests.get("OffsetFetch", 0)

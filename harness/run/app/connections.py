@@ -1,40 +1,38 @@
-"""Watches where the processes of `--app` connect to, and resets their connections."""
+"""Watches where the processes of `--app` connect to."""
 
 import math
 import socket
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from ipaddress import ip_address
 
 import psutil
 
+from harness.cluster.gateway import GatewayEntrance
 from harness.core.cluster import Address
-from harness.processes.sockets import Connection
 
 _BUSY_SHARE = 0.1
 """A program that uses more of a core is taken to be still starting."""
 
 
 class ConnectionWatch:
-    """Samples the TCP connections of some processes. Implements `Connections`.
+    """Samples the TCP connections of some processes.
 
     Attributes:
-        has_connected: one of them has had a connection to one of the `brokers`.
+        has_connected: one of them has had a connection to the gateway.
         others: the other addresses that they have connected to.
     """
 
-    def __init__(self, pids: Callable[[], Iterable[int]], brokers: Iterable[Address]) -> None:
+    def __init__(self, pids: Callable[[], Iterable[int]], entrance: GatewayEntrance) -> None:
         self.has_connected = False
         self.others: set[Address] = set()
-        self._pids = pids
-        self._brokers = resolved(brokers)
+        self._pids, self._entrance = pids, entrance
+        self._brokers = resolved(entrance.listeners().values())
         self._cpu_s: dict[int, float] = {}
-        self._resets = Counter[Address]()
         # The time before the first sample is that of --app-setup, and not the program's.
         self._sampled_s, self._idle_s = math.inf, 0.0
-        self._is_blind = self._is_accessible = False
+        self._is_blind = False
 
     def sample(self) -> None:
         if self.has_connected:
@@ -60,34 +58,16 @@ class ConnectionWatch:
         """Return whether they have not connected, and were idle for long."""
         return self._idle_s >= idle_limit_s and not (self.has_connected or self._is_blind)
 
-    def can_reset(self) -> bool:
-        if not self._is_accessible:
-            self._is_accessible = any(each.is_accessible() for each in self._to_brokers())
-        return self._is_accessible
-
-    def reset(self) -> int:
-        connections = self._to_brokers()
-        if not (brokers := sorted({_normal(*each.peer) for each in connections})):
-            return 0
-        broker = min(brokers, key=lambda each: self._resets[each])
-        self._resets[broker] += 1
-        return sum(each.reset() for each in connections if _normal(*each.peer) == broker)
-
     def is_silent(self, pids: Iterable[int], for_s: float) -> bool:
         """Return whether some processes are known to have sent nothing to a broker for a time."""
-        idle_s = [each.idle_s() for each in self._to_brokers(pids)]
-        return self.can_reset() and all(each is not None and each > for_s for each in idle_s)
-
-    def _to_brokers(self, pids: Iterable[int] | None = None) -> list[Connection]:
-        connections = []
-        for pid in self._pids() if pids is None else pids:
-            with suppress(psutil.Error):
-                connections += [
-                    Connection(pid, each.fd, each.raddr)
-                    for each in psutil.Process(pid).net_connections("tcp")
-                    if each.status == psutil.CONN_ESTABLISHED and each.raddr
-                ]
-        return [each for each in connections if _normal(*each.peer) in self._brokers]
+        try:
+            ports = {
+                c.laddr.port for pid in pids for c in psutil.Process(pid).net_connections("tcp")
+            }
+        except psutil.Error:
+            return False
+        connections = self._entrance.ask("connections")["connections"]
+        return all(idle_s > for_s for *_, port, idle_s in connections if port in ports)
 
 
 def peers_of(pids: Iterable[int]) -> set[Address]:

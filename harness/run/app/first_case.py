@@ -25,11 +25,12 @@ def start_with_first_case(
     """Start the program, try that case, run the baseline, and measure the program."""
     app, first, attempts = startup.app, checklist.first, checklist.attempts
     suspicion, skipped, active = Suspicion(app, time.monotonic_ns()), None, None
-    if first and app.routes.ports and app.spec.input != FEED:
+    startup.require_gateway()
+    if first and app.spec.input != FEED:
         gate = app.watch.block_commits()
         try:
             startup.launch()
-            has_begun = _await_work(startup, lambda: bool(gate.journal().get("blocked")))
+            has_begun = _await_work(startup, lambda: bool((gate.journal() or {}).get("blocked")))
             skipped = _why_skipped(scenario, checklist, startup, has_begun=has_begun)
             active = None if skipped else act(attempts.inject(first, first.step.fault, [Program()]))
         finally:

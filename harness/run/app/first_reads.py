@@ -5,7 +5,6 @@ One that starts at the end of its topics would skip the inputs that were sent be
 
 import math
 import time
-from collections.abc import Callable, Sequence
 from itertools import product
 
 from harness.core.app.model import AppSpec
@@ -13,19 +12,17 @@ from harness.run.app.traffic import TrafficWatch
 
 _PARTLY_S = 10.0
 """The wait after some request for an input. Spark only lists offsets until there is a record."""
-_UNSEEN_SHARE, _SILENT_SHARE = 1 / 3, 2 / 3
-"""The wait without any sign, as a share of --app-ready-within, if requests are hidden or not."""
+_SILENT_SHARE = 2 / 3
+"""The wait without any sign, as a share of --app-ready-within."""
 _REBALANCE_S = 3.5
 """Above the default heartbeat interval, within which the other members learn of a new one."""
 
 
 class FirstReads:
-    """Follows the requests from now on. `groups` returns the program's groups."""
+    """Follows the requests from now on."""
 
-    def __init__(
-        self, spec: AppSpec, watch: TrafficWatch, groups: Callable[[], Sequence[str]]
-    ) -> None:
-        self._spec, self._watch, self._groups = spec, watch, groups
+    def __init__(self, spec: AppSpec, watch: TrafficWatch) -> None:
+        self._spec, self._watch = spec, watch
         self._before = self._counts()
         self._begin_s, self._sign_s = time.monotonic(), math.inf
         self._joins, self._joined_s = watch.sample().requests.get("JoinGroup", 0), -math.inf
@@ -36,11 +33,10 @@ class FirstReads:
         new = {place for place, count in counts.items() if count > self._before.get(place, 0)}
         if (joins := traffic.requests.get("JoinGroup", 0)) != self._joins:
             self._joins, self._joined_s = joins, now_s
-        is_hidden = not self._watch.routes.ports
-        if new or "ShareFetch" in traffic.requests or (is_hidden and self._groups()):
+        if new or "ShareFetch" in traffic.requests:
             self._sign_s = min(self._sign_s, now_s)
         places = product(["Fetch"], self._spec.inputs, range(self._spec.partitions))
-        limit_s = (_UNSEEN_SHARE if is_hidden else _SILENT_SHARE) * self._spec.ready_within_s
+        limit_s = _SILENT_SHARE * self._spec.ready_within_s
         return new >= set(places) or now_s >= min(self._sign_s + _PARTLY_S, self._begin_s + limit_s)
 
     def is_settled(self) -> bool:

@@ -13,7 +13,7 @@ from harness.security.access import Access
 
 
 class Groups:
-    """Only the request proxy shows the members of share groups and streams groups."""
+    """Only the program's requests show the members of share groups and streams groups."""
 
     def __init__(
         self,

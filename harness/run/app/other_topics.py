@@ -16,17 +16,11 @@ _METADATA_S = 15.0
 
 
 class OtherTopics:
-    """The topics besides the input and the outputs. Of a running cluster, only the new ones.
-
-    With `allow_other_topics`, a new topic may be somebody else's, so none is read or named.
-    """
+    """The topics besides the input, the outputs, and those that are not the run's."""
 
     def __init__(self, spec: AppSpec, context: RunContext, admin: Admin) -> None:
         self._context, self._admin = context, admin
-        self._is_shared = context.cluster.spec.allow_other_topics
-        self._excluded = {*spec.inputs, *spec.side_inputs, *spec.outputs}
-        if not context.cluster.spec.backend.owns_cluster:
-            self._excluded |= {topic for topic, _ in self._partitions()}
+        self._excluded = {*spec.inputs, *spec.side_inputs, *spec.outputs, *spec.readable_topics}
 
     def pending(
         self, groups: Sequence[str], arrived: int, finder: IdFinder
@@ -40,10 +34,6 @@ class OtherTopics:
             KafkaChaosError: a topic could not be read.
         """
         places = [p for p in self._partitions() if p[0] not in self._excluded]
-        if self._is_shared and any(not topic.startswith("__") for topic, _ in places):
-            raise ClusterBroken(
-                "With --allow-other-topics, the topics that appear during a run are not read."
-            )
         topics = {
             topic: [number for _, number in own]
             for topic, own in by_key(places, lambda place: place[0]).items()
@@ -70,7 +60,7 @@ class OtherTopics:
     def unreplicated(self) -> Unreplicated:
         """Return the topics with one replica, which on a single broker would be all of them."""
         context = self._context
-        is_listed = context.cluster.brokers[1:] and not self._is_shared
+        is_listed = context.cluster.brokers[1:]
         states = self._admin.partitions(timeout_s=_METADATA_S) if is_listed else {}
         topics = {topic for (topic, _), state in states.items() if len(state.replicas) == 1}
         return Unreplicated(

@@ -26,7 +26,8 @@ def check_partitioner(
     Unless it `is_certain` who reads the topic, only print a note.
     """
     cluster, given = context.cluster, (*spec.inputs, *spec.side_inputs)
-    own = [name for name in cluster.admin.topic_names() if name not in given and is_read(name)]
+    names = sorted(set(cluster.admin.topic_names()).difference(given, spec.readable_topics))
+    own = list(filter(is_read, names))
     keys = {key for topic in given if own for key in _placed(topic, context)}
     for topic in own:
         placed = _placed(topic, context)

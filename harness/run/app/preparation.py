@@ -23,6 +23,7 @@ from harness.processes.masked_log import MaskedLog
 from harness.run.app.readiness import log_tail
 from harness.run.app.surroundings import Surroundings
 from harness.run.context import RunContext
+from harness.security.client_files import with_credentials
 
 _SETUP_S = 600.0
 _WRITE_S = 60.0
@@ -33,7 +34,9 @@ def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunC
     """Run the command of `--app-setup` once, or raise UsageError."""
     log, text = MaskedLog(file), text.replace("{bootstrap}", context.cluster.bootstrap)
     with log.stream as stream:
-        command = ShellCommand(text, variables, stdout=stream, stderr=subprocess.STDOUT)
+        command = ShellCommand(
+            text, with_credentials(variables), stdout=stream, stderr=subprocess.STDOUT
+        )
     with closing(command):
         has_ended = occurs(
             lambda: command.process.poll() is not None, timeout_s=_SETUP_S, stop=context.stop,

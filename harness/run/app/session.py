@@ -3,7 +3,6 @@
 import threading
 import time
 from collections import Counter
-from collections.abc import Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -82,18 +81,17 @@ class AppSession:
         self._journal = APP_EVENTS.open(context.run_dir.path)
         self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
         admin, runtime = Admin(access), around.runtime
-        self.commits = CommitWatch(
-            access, admin, spec, self.record, is_shared=context.cluster.spec.allow_other_topics
-        )
+        self.commits = CommitWatch(access, admin, spec, self.record)
         self.other_topics = OtherTopics(spec, context, admin)
         self.instances = InstanceSet(runtime, self.record, context.progress.say)
-        self.connections, brokers = None, admin.addresses().values()
-        if isinstance(runtime, CommandRuntime) and brokers:
-            self.connections = ConnectionWatch(runtime.pids, brokers)
-        given = [*brokers, *around.own_servers()]
-        self._outside = OutsidePeers(
-            peers=runtime.peers, brokers=lambda: admin.addresses().values(),
-            permitted=[*given, *setup.may_reach], registry=around.read_only_registry,
+        self.connections, entrance = None, context.cluster.entrance
+        if isinstance(runtime, CommandRuntime) and entrance:
+            self.connections = ConnectionWatch(runtime.pids, entrance)
+        # A connection that bypasses the gateway would escape the faults, and have no prefix.
+        brokers = entrance.listeners if entrance else admin.addresses
+        self.outside_peers = OutsidePeers(
+            peers=runtime.peers, brokers=lambda: brokers().values(),
+            permitted=[*around.own_servers(), *setup.may_reach], registry=around.read_only_registry,
         )  # fmt: skip
         name = "watch of the program's connections"
         self.peer_watch = Watcher(name, self._check_peers, every_s=_PEERS_S)
@@ -164,7 +162,7 @@ class AppSession:
 
     def follow_reads(self) -> None:
         """Call this before the instances start."""
-        self.reads = FirstReads(self.spec, self.watch, lambda: self.commits.groups)
+        self.reads = FirstReads(self.spec, self.watch)
 
     def may_be_launcher(self) -> bool:
         """Return whether it is a command none of whose processes has connected to a broker."""
@@ -183,7 +181,7 @@ class AppSession:
 
     def _check_peers(self) -> None:
         try:
-            self._outside.check()
+            self.outside_peers.check()
         except UsageError as error:
             self._context.give_up(error)
             self.instances.close(kills=True)
@@ -203,10 +201,8 @@ class AppSession:
     def traffic(self) -> Traffic:
         traffic = self.watch.sample()
         profile = traffic.profile
-        profile = replace(profile, framework=profile.framework or self.logged_framework)
-        if not profile.unseen:
-            return replace(traffic, profile=profile)
-        return Traffic(profile=replace(profile, groups=tuple(self.commits.groups)))
+        framework = profile.framework or self.logged_framework
+        return replace(traffic, profile=replace(profile, framework=framework))
 
     def membership(self) -> Membership:
         return self._groups.membership()
@@ -279,11 +275,7 @@ class AppSession:
         self.record(AppProgress(time_ns=now_ns, arrived=ledger.arrived, waiting=ledger.waiting))
 
     def _sample_commits(self) -> None:
-        def count_requests() -> Mapping[str, int] | None:
-            traffic = self.watch.sample()
-            return None if traffic.profile.unseen else traffic.requests
-
-        self.commits.sample(count_requests)
+        self.commits.sample(lambda: self.watch.sample().requests)
 
     def _has_silent_instance(self) -> bool:
         runtime, connections = self.around.runtime, self.connections
@@ -309,13 +301,11 @@ class AppSession:
 
     def _check_placement(self) -> None:
         def is_read(topic: str) -> bool:
-            return bool(self.watch.reads_of(topic)) or not self.routes.ports
+            return bool(self.watch.reads_of(topic))
 
-        # Other topics of running brokers are not the program's.
-        is_own = self._context.cluster.spec.backend.owns_cluster
-        if self.clients.formats.partitioner is None and self.spec.input != FEED and is_own:
+        if self.clients.formats.partitioner is None and self.spec.input != FEED:
             # A dump's requests look like the program's.
-            is_certain = bool(self.routes.ports) and DUMP not in self.spec.outputs
+            is_certain = DUMP not in self.spec.outputs
             check_partitioner(self.spec, self._context, is_read, is_certain=is_certain)
 
     def _find_pending(self) -> list[AppPending]:

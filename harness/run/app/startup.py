@@ -20,11 +20,16 @@ from harness.run.app.commits import MAX_GROUPS
 from harness.run.app.control import Control
 from harness.run.app.ending import schedule_ending
 from harness.run.app.session import AppSession
+from harness.run.app.trial_start import try_connection
 from harness.run.context import RunContext
 
 STARTING = "the program to start and pass the baseline"
 """What a run waits for before its faults."""
 
+_UNSEEN = (
+    "The program works, but none of its requests could be read, so most faults would miss it. A "
+    "service must use a listener without TLS. To test it with TLS, run it as a command with --app."
+)
 _POLL_S = 0.25
 _ALL_PARTITIONS_S = 30.0
 """After its first output, the program gets this long to start on the other partitions."""
@@ -49,12 +54,18 @@ class Startup:
     _calm: Traffic | None = None
 
     def run(self, *, is_hit: bool) -> Control:
+        self.require_gateway()
         self.launch()
         self.begin_inputs()
         control = self.baseline(is_hit=is_hit)
         if not control.sentence:
             self.measure()
         return control
+
+    def require_gateway(self) -> None:
+        """On a cluster with other people's topics, make sure that the program uses the gateway."""
+        if self.context.cluster.spec.is_prefixed:
+            try_connection(self.app, self.context)
 
     def launch(self) -> None:
         """Start the program and the clients."""
@@ -118,6 +129,8 @@ class Startup:
         if is_hit and not (control.lost or context.stop.is_set()):
             self._probe(control)
         app.record(seen := AppSeen(time_ns=time.monotonic_ns(), profile=app.traffic().profile))
+        if not (seen.profile.apis or context.stop.is_set()):
+            raise UsageError(_UNSEEN)
         context.progress.say(f"The program: {seen.profile}")
         # A program that fails later may no longer have its connections.
         app.dependencies()
@@ -134,8 +147,7 @@ class Startup:
         """
         app, rhythm, begin_ns = self.app, self.app.commits.rhythm, time.monotonic_ns()
         before, calm = app.traffic(), self._calm or app.traffic()
-        is_unseen = before.profile.unseen and before.profile.groups and app.spec.input != FEED
-        may_commit = app.uses_offsets() or bool(is_unseen)
+        may_commit = app.uses_offsets()
         # A transactional listener may send OffsetCommit only when it gets a partition.
         sends_both = {"OffsetCommit", "TxnOffsetCommit"} <= set(before.requests)
         limit_s = max(_RAREST_COMMIT_S, app.spec.stuck_after_s)
@@ -190,6 +202,9 @@ class Startup:
         app.startup_s = max(app.startup_s, waited_s)
         if not (app.ledger.arrived or context.stop.is_set() or unless()):
             raise UsageError("\n".join(self._why_no_output(waited_s)))
+        # A source may store an input before it first uses Kafka, so the baseline checks it.
+        if app.ledger.arrived and app.spec.input != FEED and not app.traffic().requests:
+            raise UsageError(_UNSEEN)
 
     def _require_from_now(self) -> None:
         ledger = self.app.ledger
@@ -231,7 +246,7 @@ class Startup:
     def _ignores_brokers(self) -> bool:
         app, exits = self.app, self.app.instances.unexpected_exits
         # Only the proxy is sure to see the connections of a process that soon exits.
-        may_have_connected = exits and (not app.routes.ports or app.traffic().requests)
+        may_have_connected = exits and app.traffic().requests
         if (
             app.connections is None
             or app.commits.groups
@@ -248,6 +263,7 @@ class Startup:
         requests = app.traffic().requests
         seen = [*readiness.observations(spec, app.ledger, app.commits, exits, requests)]
         seen += [text for each in app.clients.observers if (text := each.counts.get("problem"))]
+        seen += entrance.gateway.warnings() if (entrance := self.context.cluster.entrance) else []
         app.instances.close()
         logs = [log_file(self.context.run_dir.path / "app", 0)]
         logs += [p.log_file for p in app.clients.producers if spec.input == FEED or p.failure()]

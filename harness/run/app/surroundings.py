@@ -26,6 +26,7 @@ from harness.run.app.endpoint import RecordingEndpoint
 from harness.run.app.registry_proxy import RegistryProxy
 from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.context import RunContext
+from harness.security.client_files import PROPERTIES, with_credentials
 
 _LOG_LINES = 20_000
 
@@ -47,8 +48,10 @@ class Surroundings:
             "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
             "APP_STATE_ROOT": str(folder / "state"),
         }
-        if cluster.access.properties:
-            self.variables["KAFKA_CLIENT_PROPERTIES"] = cluster.access.properties
+        if cluster.entrance:
+            self.variables |= cluster.entrance.gateway.variables
+        elif cluster.access.properties:
+            self.variables[PROPERTIES] = cluster.access.properties
         self.endpoint = (
             self._start_endpoint(spec.endpoint, setup, context) if spec.endpoint else None
         )
@@ -70,7 +73,7 @@ class Surroundings:
             self.runtime = ServiceRuntime(self._compose, spec.service, spec.instances, folder)
         else:
             command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
-            self.runtime = CommandRuntime(command, self.variables, folder)
+            self.runtime = CommandRuntime(command, with_credentials(self.variables), folder)
 
     @property
     def registries(self) -> list[str]:

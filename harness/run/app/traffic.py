@@ -1,4 +1,4 @@
-"""Puts the request proxy in the program's path, and reads what it sees."""
+"""Watches the program's requests, in the gateway or, for a service, in the agent's proxy."""
 
 import re
 from collections import Counter
@@ -13,7 +13,7 @@ from harness.core.app.traffic import AppProfile, ProgramRoutes, Traffic, client_
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
 from harness.core.kafka.apis import api_key, api_name
-from harness.security.access import why_requests_are_unseen
+from harness.core.proxy_rule import AgentRule, GatewayRule, ProxyRule
 
 _NAMED_BY_CLIENT_ID = re.compile(
     r"^(kafkajs|sarama|rdkafka|(aiokafka|kafka-python)(-\d+\.[\d.]+)?)|(?<=segmentio/)kafka-go"
@@ -23,71 +23,31 @@ _KAFKAJS_ASSIGNOR = "RoundRobinAssigner"
 _COMMITS = ("OffsetCommit", "TxnOffsetCommit")
 
 
-class ProxyRule:
-    """A rule for the program's requests, under a lease of its own."""
-
-    def __init__(
-        self, cluster: Cluster, routes: ProgramRoutes, limit_s: float, settings: Mapping[str, Any]
-    ) -> None:
-        self._name = uuid4().hex
-        lease = Lease(fault_id=f"program-{self._name[:8]}", hold_s=limit_s, limit_s=limit_s)
-        self._cluster = cluster.leased(lease)
-        own = {**settings, **routes.senders()}
-        brokers = {broker.node_id: broker for broker in cluster.brokers}
-        for node, port in routes.ports:
-            self._cluster.ask_agent(brokers[node], "proxy_route", port=port)
-            self._cluster.ask_agent(
-                brokers[node], "proxy_arm", port=port, node=node, rule=self._name, settings=own
-            )
-
-    def journal(self) -> Mapping[str, Any]:
-        """Return the rule's journal; empty if the proxy does not respond."""
-        with suppress(KafkaChaosError):
-            return self._ask("proxy_journal", rule=self._name)["journal"] or {}
-        return {}
-
-    def disarm(self) -> None:
-        self._ask("proxy_disarm")
-
-    def _ask(self, command: str, **arguments: str) -> Mapping[str, Any]:
-        return self._cluster.ask_agent(self._cluster.brokers[0], command, **arguments)
-
-
 class TrafficWatch:
     """Watches from before the program starts, for at most `limit_s`.
 
     Attributes:
-        routes: empty if its requests cannot be seen.
+        routes: those of a service, whose containers have the `addresses`.
     """
 
     def __init__(
         self, cluster: Cluster, admin: Admin, addresses: Sequence[str], limit_s: float, run_id: str
     ) -> None:
-        self.routes = ProgramRoutes()
         self._cluster, self._admin, self._limit_s = cluster, admin, limit_s
         self._topic_ids: dict[str, str | None] = {}
-        self._rule: ProxyRule | None = None
-        unseen = why_requests_are_unseen(cluster.spec)
-        if not unseen:
-            try:
-                routes = ProgramRoutes(
-                    ports=_ports(cluster, admin),
-                    addresses=tuple(addresses),
-                    own_prefix=client_prefix(run_id),
-                    other_addresses=tuple(
-                        a for n in cluster.nodes for a in cluster.layout_of(n).addresses
-                    ),
-                )
-                self._rule = ProxyRule(cluster, routes, limit_s, {"effect": "watch"})
-                self.routes = routes
-            except KafkaChaosError as error:
-                unseen = f"the request proxy did not start: {error}"
-        self._latest = Traffic(profile=AppProfile(unseen=unseen or "no request could be read"))
+        self.routes = None if cluster.entrance else ProgramRoutes(
+            ports=_ports(cluster, admin),
+            addresses=tuple(addresses),
+            own_prefix=client_prefix(run_id),
+            other_addresses=tuple(a for n in cluster.nodes for a in cluster.layout_of(n).addresses),
+        )  # fmt: skip
+        self._rule = self._armed({"effect": "watch"})
+        self._latest = Traffic(profile=AppProfile())
 
     def sample(self) -> Traffic:
-        census = self._rule.journal().get("census") if self._rule else None
-        if census and census["apis"]:
-            self._latest = traffic_of(census)
+        with suppress(KafkaChaosError):
+            if journal := self._rule.journal():
+                self._latest = traffic_of(journal["census"])
         return self._latest
 
     def reads_of(self, topic: str) -> dict[tuple[str, int], int]:
@@ -103,26 +63,34 @@ class TrafficWatch:
         return +own
 
     def block_commits(self) -> ProxyRule:
-        settings = {"effect": "cut_off", "blocked_keys": list(map(api_key, _COMMITS))}
-        return ProxyRule(self._cluster, self.routes, self._limit_s, settings)
+        return self._armed({"effect": "cut_off", "blocked_keys": list(map(api_key, _COMMITS))})
+
+    def _armed(self, settings: Mapping[str, Any]) -> ProxyRule:
+        cluster, limit_s = self._cluster, self._limit_s
+        if self.routes is None:
+            (in_gateway := GatewayRule(cluster.open_entrance())).arm(settings)
+            return in_gateway
+        lease = Lease(fault_id=f"program-{uuid4().hex[:8]}", hold_s=limit_s, limit_s=limit_s)
+        rule = AgentRule(cluster.leased(lease), self.routes.ports_of(cluster.brokers))
+        rule.route(reset_direct=False)
+        rule.arm({**settings, **self.routes.senders()})
+        return rule
 
 
 def _ports(cluster: Cluster, admin: Admin) -> tuple[tuple[int, int], ...]:
-    """A command uses the published listener, and a service may use any but the controller's."""
+    """A service may use any listener but the controller's."""
     routes = []
     for broker in cluster.brokers:
         known = cluster.layout_of(broker).ports
-        ports = set(known["client"])
-        if cluster.spec.app_service:
-            listeners = admin.broker_config(broker.node_id).get("listeners") or ""
-            ports |= {*map(int, re.findall(r":(\d+)\s*(?:,|$)", listeners)), *known["replication"]}
-            ports -= set(known["controller"]) - set(known["replication"])
+        listeners = admin.broker_config(broker.node_id).get("listeners") or ""
+        ports = {*map(int, re.findall(r":(\d+)\s*(?:,|$)", listeners)), *known["client"]}
+        ports = ports - set(known["controller"]) | set(known["replication"])
         routes += [(broker.node_id, port) for port in sorted(ports)]
     return tuple(routes)
 
 
 def traffic_of(census: Mapping[str, Any]) -> Traffic:
-    """Convert the `census` of the agent command `proxy_journal`."""
+    """Convert the `census` in the journal of a rule."""
 
     def values(name: str) -> list[Any]:
         return list(census["values"].get(name, ()))

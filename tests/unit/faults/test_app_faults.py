@@ -179,8 +179,7 @@ def test_a_kill_before_produce_holds_the_inputs_and_then_the_writes_for_a_commit
     cluster, steps = start(), []
     cluster.brokers, cluster.app.await_members, cluster.app.commit_s = (), lambda: None, commit_s
     cluster.app.hold_inputs = lambda: steps.append("hold")
-    for name in ("inject", "release"):
-        monkeypatch.setattr(ProgramRule, name, lambda *_: None)
+    monkeypatch.setattr(ProgramRule, "inject", lambda *_: None)
     monkeypatch.setattr(app_kill, "occurs", lambda *given: steps.append(given[-1]) or True)
     monkeypatch.setattr(app_kill, "pause", lambda seconds, _: steps.append(seconds))
 
@@ -194,7 +193,6 @@ def test_a_kill_with_delayed_writes_first_lets_a_restarted_instance_join(start, 
     monkeypatch.setattr(
         ProgramRule, "inject", lambda r, *_: steps.append(r.settings["blocked_keys"])
     )
-    monkeypatch.setattr(ProgramRule, "release", lambda *_: None)
     monkeypatch.setattr(app_kill, "occurs", lambda *_: True)
     monkeypatch.setattr(app_kill, "pause", lambda *_: None)
 
@@ -211,7 +209,6 @@ def test_a_kill_whose_moment_never_comes_is_not_confirmed(start, monkeypatch, fa
     cluster = start()
     cluster.brokers, cluster.app.await_members = (), lambda: None
     monkeypatch.setattr(ProgramRule, "inject", lambda *_: None)
-    monkeypatch.setattr(ProgramRule, "release", lambda *_: None)
     monkeypatch.setattr(app_kill, "occurs", lambda *_: False)
 
     assert not fault.inject(cluster, ()).observed

@@ -6,6 +6,7 @@ from itertools import pairwise
 
 import pytest
 
+from faults.app_failover import AppFailover
 from faults.operations.burst import Burst
 from harness.core.cluster import Lease
 from harness.core.coordinators import OFFSETS_TOPIC
@@ -15,7 +16,7 @@ from harness.core.view import PartitionState
 from harness.journals.operations import OPERATIONS_JOURNAL, ChangeHistory
 from harness.journals.run_dir import read_lines
 from harness.operations.operation import HOST, OperationHost
-from harness.run.app.applicability import why_untried
+from harness.run.app.applicability import as_tried, why_untried
 from harness.run.nemesis import plan
 from tests.scenarios import scenario_of
 from tests.unit.fake_operations import operated
@@ -124,10 +125,14 @@ def test_a_burst_needs_a_follower():
         plan(scenario_of(flags, None), 1)
 
 
-def test_a_checklist_without_followers_leaves_its_burst_untried():
+def test_a_checklist_without_followers_imitates_its_burst():
     program = {"app": "true", "app_input": "in", "app_output": "out"}
     scenario = scenario_of({**program, "brokers": 1, "replication_factor": 1, "min_isr": 1}, None)
 
     (step,) = (step for step in plan(scenario, 1) if isinstance(step.fault, Burst))
 
-    assert why_untried(step.case, scenario, scenario.workload.application)[0] == "not tried"
+    spec = scenario.workload.application
+    assert why_untried(step.case, scenario, spec) is None
+    assert isinstance(as_tried(step, scenario, spec).fault, AppFailover)
+    service = replace(spec, command=None, service="billing")
+    assert why_untried(step.case, scenario, service)[0] == "not tried"

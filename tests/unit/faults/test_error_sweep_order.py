@@ -21,7 +21,7 @@ MESSAGE_TOO_LARGE = 10
 class Proxied:
     """A broker whose proxy returns the first `count` errors of each rule."""
 
-    brokers = (BROKER,)
+    brokers, entrance = (BROKER,), None
 
     def __init__(self, count):
         self.count, self.armed, self.states = count, [], defaultdict(dict)

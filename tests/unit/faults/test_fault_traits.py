@@ -93,6 +93,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("hits_code") == {"crash_at", "io_error_at", "pause_at"}
     assert those("slows_disk") == {"disk_slow", "disk_stall"}
     assert those("hits_app") == {
+        "app_failover",
         "app_kill",
         "app_pause",
         "app_cut",
@@ -112,7 +113,8 @@ def test_the_traits_of_the_faults_are_these() -> None:
     }
     assert PLAIN - those("needs_container") - those("hits_app") == {
         "add_partitions", "config_change", "leader_election", "reassign", "topic_recreate",
-        "age_coordinators",
+        "age_coordinators", "connection_reset", "error_sweep", "handshake_failure", "request_hold",
+        "response_delay", "response_drop",
     }  # fmt: skip
 
 

@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.handshake_failure import HandshakeFailure
+from harness.core.proxy_rule import GatewayRule
 
 pytestmark = pytest.mark.usefixtures("instant_time")
 
@@ -13,10 +14,8 @@ pytestmark = pytest.mark.usefixtures("instant_time")
 def test_the_heal_counts_the_connections_that_no_client_has_abandoned(silent, expected):
     hit = {"node": 1, "client_id": "a", "hit_ns": 1, "reconnected_ns": 2}
     journal = {"nodes": [], "matched": 3, "hit_count": 1, "pending": 0, "hits": [hit]}
-    cluster = SimpleNamespace(
-        fault_state={"rule": "a"},
-        ask_agent=lambda *_, **__: {"journal": journal | {"unanswered": silent}},
-    )
+    entrance = SimpleNamespace(ask=lambda *_, **__: journal | {"unanswered": silent})
+    cluster = SimpleNamespace(fault_state={"rule": GatewayRule(entrance)})
 
     evidence = HandshakeFailure(how="silence").heal(cluster, [SimpleNamespace(node_id=1)])
 

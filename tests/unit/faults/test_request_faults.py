@@ -20,6 +20,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import Evidence
 from harness.core.kafka.apis import api_key
+from harness.core.proxy_rule import AgentRule
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan
@@ -29,6 +30,13 @@ from tests.scenarios import document_of
 
 def configured(*faults, **overrides):
     return scenarios.configured("mixed", faults=faults, **overrides)
+
+
+def armed(ask_agent):
+    """Return a cluster whose fault has a rule in the agent."""
+    cluster = SimpleNamespace(ask_agent=ask_agent)
+    cluster.fault_state = {"rule": AgentRule(cluster, [(Broker(1, "broker-1"), 9092)])}
+    return cluster
 
 
 def test_api_keys_are_kafkas():
@@ -42,7 +50,6 @@ def test_api_keys_are_kafkas():
         ("request_hold(endtxn)", {}, "did you mean EndTxn"),
         ("response_drop(every=2, share=0.5)", {}, "leave one out"),
         ("response_delay(ms=0)", {}, "ms must be"),
-        ("response_drop", {"security": "ssl"}, "TLS encrypts"),
         ("connection_reset(controller)", {"kafka": "2.8.2"}, "no controller listener"),
     ],
 )
@@ -77,10 +84,7 @@ def test_a_heal_needs_a_hit_a_reaction_and_an_idle_proxy(
     monkeypatch.setattr("faults.support.request_proxy._REACTION_S", 0.01)
     hit = {"node": 1, "client_id": "app", "api_key": 0, "hit_ns": 1, **reaction}
     journal = {"nodes": [], "matched": 1, "hit_count": 1, "pending": 0, "unanswered": 0}
-    cluster = SimpleNamespace(
-        fault_state={"rule": "r"},
-        ask_agent=lambda *_, **__: {"journal": {**journal, "hits": [hit], **changes}},
-    )
+    cluster = armed(lambda *_, **__: {"journal": {**journal, "hits": [hit], **changes}})
 
     assert ResponseDrop("Produce").heal(cluster, ["victim"]).observed is is_confirmed
 
@@ -97,7 +101,7 @@ def test_a_heal_lets_the_only_delay_run_until_it_can_be_observed():
             hit.setdefault("silent_ms", elapsed_ms)
         return {"journal": {**journal, "hits": [hit]}}
 
-    cluster = SimpleNamespace(fault_state={"rule": "r"}, ask_agent=ask_agent)
+    cluster = armed(ask_agent)
 
     assert ResponseDelay("Produce").heal(cluster, ["victim"]).observed
 
@@ -116,7 +120,7 @@ def test_a_dense_fault_stays_armed_if_the_sender_of_its_hit_is_killed(tmp_path, 
             hits[1:] = [hits[0] | {"client_id": "restarted", "reconnected_ns": 2}]
         return {"journal": {**journal, "hits": hits}}
 
-    cluster = SimpleNamespace(fault_state={"rule": "r"}, ask_agent=ask_agent)
+    cluster = armed(ask_agent)
     active = Active(
         header=Header(
             fault_id="1", fault=ResponseDrop("Fetch"), target="all", at_s=0, hold_s=1, dense=dense
@@ -166,12 +170,12 @@ def test_up_hits_every_api_because_its_clients_are_unknown():
     assert {(s.fault.api, s.target) for s in plan(scenario, 1)} == {(None, Receivers())}
 
 
-@pytest.mark.parametrize(("protocol", "is_accepted"), [("PLAINTEXT", True), ("SSL", False)])
-def test_a_custom_cluster_is_rejected_if_its_clients_use_tls(tmp_path, protocol, is_accepted):
-    (tmp_path / "client.properties").write_text(f"security.protocol={protocol}\n")
-    cluster = ClusterSpec(compose=("a.yaml",), client_config=str(tmp_path / "client.properties"))
+def test_the_requests_of_clients_with_tls_can_be_hit(tmp_path):
+    (file := tmp_path / "client.properties").write_text("security.protocol=SSL\n")
+    cluster = ClusterSpec(compose=("a.yaml",), client_config=str(file))
 
-    assert (ResponseDrop("Produce").unmet_requirement(cluster) is None) is is_accepted
+    assert ResponseDrop("Produce").unmet_requirement(cluster) is None
+    assert plan(configured("response_drop", cluster={"security": "ssl"}), 1)
 
 
 @pytest.mark.parametrize(

@@ -40,6 +40,9 @@ class StartedCluster:
         if self._logs:
             raise self._logs
 
+    def close_entrance(self) -> None:
+        """It has no gateway."""
+
     def shut_down(self) -> None:
         self.done.append("shut_down")
 

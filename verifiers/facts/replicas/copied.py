@@ -113,9 +113,10 @@ def read_copied(run: RunInput) -> CopiedReplicas:
     folder = RunDir(run.path)
     manifest = COPIED_LOGS.read(run.path)
     if manifest is None:
+        reason = "The brokers' logs were not copied: replicas are not compared."
         return CopiedReplicas(
             cuts=tuple(truncations_of(folder, run.journal)),
-            reasons=("The brokers' logs were not copied: replicas are not compared.",),
+            reasons=() if run.info.cluster.is_prefixed else (reason,),
         )
     large = LargeFiles.of(folder.path)
     # Leader and ISR of each partition, as last seen.

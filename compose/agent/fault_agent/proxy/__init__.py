@@ -1,1 +1,1 @@
-"""A TCP proxy that understands Kafka's framing. One process serves all nodes of a cluster."""
+"""The proxy to which ports are redirected. One process serves all nodes of a cluster."""

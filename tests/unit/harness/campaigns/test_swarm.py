@@ -87,6 +87,7 @@ def test_every_built_in_fault_can_be_chosen_except_three():
         "own_command",
         "app_wipe",
         "app_cut",
+        "app_failover",
         "app_reset",
         "endpoint_error",
         "service_cut",
@@ -151,12 +152,12 @@ def test_the_users_faults_are_kept_and_nothing_is_added():
 
 
 def test_faults_that_the_machine_or_the_cluster_lacks_are_left_out():
-    campaign = search(security="ssl", failed_checks=("disk faults", "failpoints", "clock shift"))
+    campaign = search(failed_checks=("disk faults", "failpoints", "clock shift"))
 
     for scenario in scenarios(campaign, 12):
         traits = [fault_traits(fault) for fault in scheduled_faults(scenario.schedule)]
         assert not cluster_to_start(scenario).disk_mib
-        assert not any(t.hits_code or t.clock_shift_s or t.reads_requests for t in traits)
+        assert not any(t.hits_code or t.clock_shift_s for t in traits)
 
 
 @pytest.mark.parametrize(("tiered", "is_possible"), [("on", False), ("off", True)])

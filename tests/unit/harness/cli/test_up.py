@@ -90,7 +90,7 @@ def begun(
                 "Any",
                 SimpleNamespace(
                     cluster=SimpleNamespace(
-                        bootstrap="127.0.0.1:9092,127.0.0.1:9093", access=Access("b:1")
+                        bootstrap="127.0.0.1:9092,127.0.0.1:9093", client_access=Access("b:1")
                     )
                 ),
             )

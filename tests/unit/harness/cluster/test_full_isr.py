@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.outside_cluster import OutsideCluster
+from harness.cluster.outside_cluster import connect
 from harness.cluster.protocol.admin import Admin
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
@@ -28,8 +28,8 @@ def cluster_with(tmp_path, monkeypatch):
         monkeypatch.setattr(Admin, name, lambda *_, response=response, **__: response)
 
     def create(views):
-        cluster = OutsideCluster(ClusterSpec(kafka="unknown", bootstrap="127.0.0.1:1"), tmp_path)
-        cluster.connect(say=lambda _: None)
+        spec = ClusterSpec(kafka="unknown", bootstrap="127.0.0.1:1")
+        cluster = connect(spec, folder=tmp_path, say=lambda _: None)
         cluster._created_topics["orders"] = TopicSpec(
             name="orders", partitions=1, replication_factor=2
         )

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
+from harness.cluster import outside_cluster
 from harness.cluster.docker.launch import launch
-from harness.cluster.outside_cluster import OutsideCluster
+from harness.cluster.outside_cluster import OutsideCluster, connect
 from harness.cluster.pool import ClusterPool
 from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker, TopicSpec
@@ -55,12 +56,11 @@ class _Admin:
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> OutsideCluster:
-    cluster = OutsideCluster(OUTSIDE, tmp_path)
-    admin: Any = _Admin("orders")
-    cluster.admin = cluster._source = admin
-    cluster.connect(say=lambda _: None)
-    return cluster
+def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> OutsideCluster:
+    admin = _Admin("orders")
+    for module in ("outside_cluster", "kafka_cluster"):
+        monkeypatch.setattr(f"harness.cluster.{module}.Admin", lambda *_, **__: admin)
+    return connect(OUTSIDE, folder=tmp_path, say=lambda _: None)
 
 
 def test_built_in_faults_are_rejected_in_one_sentence() -> None:
@@ -113,6 +113,22 @@ def test_a_run_on_it_can_be_repeated(tmp_path: Path) -> None:
     assert (again, seed) == (scenario, 7)
     assert scenario.cluster.bootstrap == BOOTSTRAP
     assert not plan(scenario, 7)
+
+
+def test_a_programs_topics_fit_the_brokers_and_reading_its_run_connects_nowhere(
+    tmp_path, monkeypatch
+):
+    asked = []
+    monkeypatch.setattr(outside_cluster, "count_brokers", lambda access: asked.append(access) or 1)
+    flags = {"app": "true", "app_input": "in", "app_output": "out", "bootstrap": BOOTSTRAP}
+    scenario = scenario_of(flags)
+    run_dir = RunDir.create(tmp_path, scenario="app", seed=7)
+    run_dir.update(seed=7, **ScenarioRun(scenario).described())
+
+    again, _ = repeated(run_dir)
+
+    assert (again.contract.replication_factor, again.contract.min_isr) == (1, 1)
+    assert len(asked) == 1
 
 
 def test_topics_are_called_so_that_others_do_not_meet_them() -> None:

@@ -80,7 +80,6 @@ def test_named_faults_replace_the_default():
         ((*WORDS, "--client", "java:4.3.1"), "brings its own client library"),
         ((*WORDS, "--faults", "app_stop(instance=2)"), "the instances are 0 to 1, not 2"),
         ((*WORDS, "--faults", "app_kill(after=Fetch)"), "OffsetCommit"),
-        ((*WORDS, "--faults", "app_kill(after=EndTxn)", "--security", "ssl"), "without TLS"),
         (("--faults", "app_kill"), "app_kill needs a program to hit"),
     ],
 )

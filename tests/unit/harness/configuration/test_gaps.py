@@ -77,16 +77,10 @@ PROGRAM = ("--app", "./relay", "--app-input", "in", "--app-output", "out")
 ONE_BROKER = ("--brokers", "1", "--replication-factor", "1", "--min-isr", "1")
 
 
-@pytest.mark.parametrize(
-    ("flags", "case", "remedy"),
-    [
-        (("--security", "ssl"), "kill-before-produce", "use a listener without TLS"),
-        (("--security", "ssl"), "rebalance-in-outage", "use a listener without TLS"),
-        (ONE_BROKER, "leader-deposed", "use --brokers 3"),
-        (PODS, "writes-refused", "a cluster in Docker"),
-    ],
-)
-def test_the_cases_that_cannot_be_tried_are_named_until_they_are_skipped(flags, case, remedy):
+def test_the_cases_that_cannot_be_tried_are_named_until_they_are_skipped(monkeypatch):
+    # As for a service, which keeps the brokers' real addresses.
+    monkeypatch.setattr("harness.run.app.applicability.is_imitated", lambda *_: False)
+    flags, case, remedy = ONE_BROKER, "leader-deposed", "use --brokers 3"
     text, document = validate(*PROGRAM, *flags)
     names = [name for gap in document["gaps"] for name in gap["names"]]
 
@@ -104,6 +98,12 @@ def test_a_duration_that_is_too_short_is_named(duration):
     assert "leave out --duration" in text
 
 
-@pytest.mark.parametrize("flags", [(), ("--duration", "20m"), ("--app-instances", "1")])
+@pytest.mark.parametrize(
+    "flags",
+    [
+        (), ("--duration", "20m"), ("--app-instances", "1"), ("--security", "ssl"), ONE_BROKER,
+        PODS, ("--bootstrap", "127.0.0.1:1"),
+    ],
+)  # fmt: skip
 def test_a_checklist_that_can_be_tried_has_no_gap(flags):
     assert validate(*PROGRAM, *flags)[1]["gaps"] == []

@@ -72,7 +72,7 @@ def test_wait_until_is_reported_while_its_condition_blocks(clock, monkeypatch):
         ("heal", "all faults to be healed"),
         ("recover", "the cluster to recover and the clients to finish"),
         ("final", "the final read"),
-        ("stop", "the brokers' logs to be copied and the cluster to be released"),
+        ("stop", "logs to be collected and the cluster to be released"),
     ],
 )
 def test_a_long_phase_is_reported_whatever_it_blocks_on(tmp_path, name, what):

@@ -20,3 +20,18 @@ def sample(field, text=lambda field, path: "text", path=()):
         others = {"bool": True, "float64": 0.5, "uuid": bytes(range(16))}
         value = others.get(field.type, 1 if "int" in field.type else b"bytes")
     return [value] if field.is_array else value
+
+
+def leaves(field, path=()):
+    """Yield each field that is no structure, with the names that lead to it."""
+    for each in field.fields or ():
+        own = (*path, each.name)
+        yield from leaves(each, own) if each.fields is not None else [(own, each)]
+
+
+def values_at(message, path):
+    values = [message]
+    for name in path:
+        found = [value.get(name) for value in values if value]
+        values = [each for value in found for each in (value if type(value) is list else [value])]
+    return values

@@ -191,9 +191,9 @@ def test_a_failed_download_leaves_no_folder_and_names_its_log(index: Index) -> N
 def context(tmp_path: Path) -> Iterator[RunContext]:
     """The context of a run without a cluster whose clients are to run `LIBRARY`."""
     run_dir = RunDir.create(tmp_path, scenario="short", seed=7)
-    progress = Progress()
+    progress, access = Progress(), Access("nowhere")
     made = RunContext(
-        cluster=cast(DockerCluster, SimpleNamespace(access=Access("nowhere"))),
+        cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
         run_dir=run_dir, run_id="0" * 16, seed=7, topics=(), progress=progress,
         phase=Phases(run_dir, progress), stop=threading.Event(),
         client=LIBRARY, runtime=ClientRuntime(packages=tmp_path / "packages"),

@@ -87,7 +87,6 @@ def test_the_checklist_is_the_plan_unless_faults_are_configured(settings, expect
         ({"scenario": "checklist", "faults": "app_kill"}, "has fixed steps"),
         ({"fail_fast": True, "faults": "app_kill"}, "--fail-fast skips cases"),
         ({"faults": "app_kill(after=Produce, before=EndTxn)"}, "only one of"),
-        ({"faults": "app_write_error", "security": "ssl"}, "without TLS"),
     ],
 )
 def test_wrong_cases_are_rejected(settings, message):
@@ -137,11 +136,13 @@ def test_a_short_duration_begins_with_one_case_of_each_family():
 
 
 def run_cases(
-    *, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, change=None, **settings
-):
+    *, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, change=None, healed=(),
+    **settings,
+):  # fmt: skip
     """Return the journal's lines, the console's and the actions, given which faults are confirmed.
 
     The program keeps sending each request, except for those in `once`. `change` gets the session.
+    `healed` are the details of each heal.
     """
     scenario, answers = scenario_of(FLAGS | settings), iter(confirmed or [True] * 99)
     app = MagicMock(
@@ -178,7 +179,7 @@ def run_cases(
                     result = Settled(is_stuck=is_hit and not recovers)
                 case _:
                     is_heal = isinstance(action, actions.Heal)
-                    result = Evidence("heal", observed=True) if is_heal else Settled()
+                    result = Evidence("heal", True, dict(healed)) if is_heal else Settled()
     reports = [each for each in taken if isinstance(each, actions.Report)]
     console = [line for each in reports for line in (*each.lines, each.reason) if line]
     return [each.case for each in reports if each.case], console, taken
@@ -194,7 +195,6 @@ def commits_every(seconds):
 
 
 SPRING = replace(PLAIN, apis=(*PLAIN.apis, "TxnOffsetCommit", "EndTxn"))
-SILENT = AppProfile(unseen="no request could be read", groups=("g",))
 
 
 @pytest.mark.parametrize(
@@ -210,14 +210,7 @@ SILENT = AppProfile(unseen="no request could be read", groups=("g",))
         ("kill-after-commit", {"profile": SPRING, "once": ["OffsetCommit"]}, ("not applicable",)),
         ("kill-after-commit", {"profile": SPRING}, ("reached", "1")),
         ("frozen", {"app_instances": 1}, ("not applicable",)),
-        (
-            "kill-after-commit",
-            {"profile": AppProfile(unseen="TLS"), "security": "ssl"},
-            ("not tried",),
-        ),
-        ("kill-after-commit", {"profile": AppProfile(unseen="no proxy")}, ("not reached",)),
-        ("writes-refused", {"profile": SILENT}, ("not reached",)),
-        ("leader-deposed", {"brokers": 1, "replication_factor": 1, "min_isr": 1}, ("not tried",)),
+        ("kill-after-commit", {"security": "ssl"}, ("reached", "1")),
         ("frozen", {"duration": "30s"}, ("not reached",)),
         ("sigterm", {"skip": "sigterm"}, ("left out",)),
         ("instance-joins", {}, ("not reached", "1", "2", "3")),
@@ -235,7 +228,7 @@ def test_a_case_is_reached_only_with_evidence(case, given, expected):
 
 
 def test_a_case_is_not_tried_once_a_short_duration_is_over():
-    lines = run_cases(duration="1ms", profile=AppProfile(unseen="TLS"), security="ssl")[0]
+    lines = run_cases(duration="1ms")[0]
 
     assert {line.outcome for line in lines if line.name == "sigterm"} == {"not tried"}
 
@@ -294,9 +287,9 @@ def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, secon
     ("settings", "ruled_out", "possible"),
     [
         ({}, set(), "kill-before-produce"),
-        ({"security": "ssl"}, {"kill-before-first-commit", "writes-refused"}, "leader-deposed"),
+        ({"security": "ssl"}, set(), "writes-refused"),
         ({"app_instances": 1}, {"frozen"}, "sigterm"),
-        ({"bootstrap": "127.0.0.1:1"}, {"leader-deposed", "kill-after-commit"}, "sigterm"),
+        ({"bootstrap": "127.0.0.1:1"}, set(), "leader-deposed"),
     ],
 )
 def test_the_settings_alone_rule_some_cases_out(settings, ruled_out, possible):
@@ -494,11 +487,37 @@ def test_an_unconfirmed_attempt_is_excused_only_if_it_missed_a_reached_case(
     assert [each.id for each in faults] == counted
 
 
-@pytest.mark.parametrize(("kafka", "outcome"), [("2.4.1", "reached"), ("2.3.1", "not tried")])
-def test_a_burst_is_tried_only_where_kafka_can_move_leaders(kafka, outcome):
-    (line,), *_ = run_cases(app_cases="burst", kafka=kafka)
+@pytest.fixture
+def _failovers_hit(monkeypatch):
+    monkeypatch.setattr("faults.app_failover.AppFailover.hits", lambda *_: [Mock()])
 
-    assert line.outcome == outcome
+
+@pytest.mark.usefixtures("_failovers_hit")
+@pytest.mark.parametrize(("kafka", "is_imitated"), [("2.4.1", None), ("2.3.1", True)])
+def test_a_burst_is_real_only_where_kafka_can_move_leaders(kafka, is_imitated):
+    (line,), console, _ = run_cases(app_cases="burst", kafka=kafka)
+
+    assert (line.outcome, line.is_imitated) == ("reached", is_imitated)
+    assert ("(imitated)" in console[0]) == bool(is_imitated)
+
+
+@pytest.mark.usefixtures("_failovers_hit")
+@pytest.mark.parametrize(
+    ("details", "outcome"),
+    [
+        ({}, "reached"),
+        ({"is_deposed": False}, "not reached"),
+        ({"has_written": False}, "not reached"),
+        ({"unreplicated": True}, "not reached"),
+    ],
+)
+def test_an_imitated_leader_must_be_deposed_while_it_can_lose_a_write(details, outcome):
+    (line,), *_ = run_cases(
+        app_cases="leader-deposed", brokers=1, replication_factor=1, min_isr=1,
+        healed={"is_deposed": True, "has_written": True} | details,
+    )  # fmt: skip
+
+    assert (line.outcome, line.is_imitated) == (outcome, True)
 
 
 def test_a_rolling_restart_stops_each_broker_in_turn():

@@ -76,8 +76,12 @@ def port():
         yield server.getsockname()[1]
 
 
+def entrance_at(*addresses):
+    return SimpleNamespace(listeners=lambda: dict(enumerate(addresses)))
+
+
 def sampled(broker_port):
-    watch = ConnectionWatch(lambda: [os.getpid()], [("localhost", broker_port)])
+    watch = ConnectionWatch(lambda: [os.getpid()], entrance_at(("localhost", broker_port)))
     watch.sample()
     return watch
 
@@ -98,7 +102,7 @@ def test_a_program_with_other_connections_is_stopped_once_it_has_been_idle(port)
 def test_a_long_setup_does_not_count_as_time_in_which_the_program_was_idle(monkeypatch):
     now_s = 0.0
     monkeypatch.setattr(connections, "time", SimpleNamespace(monotonic=lambda: now_s))
-    watch, verdicts = ConnectionWatch(list, []), []
+    watch, verdicts = ConnectionWatch(list, entrance_at()), []
 
     for now_s in (100.0, 110.0, 131.0):  # noqa: B007 (the clock reads it)
         watch.sample()

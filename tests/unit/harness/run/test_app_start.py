@@ -14,7 +14,7 @@ from harness.run.app.partitioning import other_partitioners
 KEYS = [b"customer-%d" % n for n in range(20)]
 
 
-def ready_after_s(monkeypatch, requests, *, instances=1, is_seen=True):
+def ready_after_s(monkeypatch, requests, *, instances=1):
     """`requests` has the time, the API and the partition of each. One at 0 s is an earlier one."""
     now = SimpleNamespace(s=0.0)
     monkeypatch.setattr(time, "monotonic", lambda: now.s)
@@ -27,11 +27,11 @@ def ready_after_s(monkeypatch, requests, *, instances=1, is_seen=True):
         return Traffic(profile=AppProfile(), requests={api: n for (api, _), n in sent().items()})
 
     watch = SimpleNamespace(
-        routes=SimpleNamespace(ports=[1] * is_seen), sample=sample,
+        sample=sample,
         reads_of=lambda _: {each: n for each, n in sent().items() if each[0] != "JoinGroup"},
     )  # fmt: skip
     spec = AppSpec(input="in", outputs=("out",), partitions=2, instances=instances)
-    reads = FirstReads(spec, watch, list)
+    reads = FirstReads(spec, watch)
     while not reads.is_settled():
         now.s += 0.5
     return now.s
@@ -50,7 +50,6 @@ BOTH = [(2, "Fetch", 0), (2, "Fetch", 1)]
         pytest.param(BOTH, {"instances": 2}, 4, id="another instance may come"),
         pytest.param([*BOTH, (3, "JoinGroup", 0)], {"instances": 2}, 6.5, id="one has come"),
         pytest.param([], {}, 60, id="it never reads"),
-        pytest.param([], {"is_seen": False}, 30, id="its requests are hidden"),
     ],
 )
 def test_no_input_is_sent_until_the_program_reads(monkeypatch, requests, settings, expected_s):

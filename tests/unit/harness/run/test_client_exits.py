@@ -24,9 +24,9 @@ from harness.security.access import Access
 def context(tmp_path: Path) -> RunContext:
     """The context of a run without a cluster."""
     run_dir = RunDir.create(tmp_path, scenario="short", seed=7)
-    progress = Progress()
+    progress, access = Progress(), Access("nowhere")
     return RunContext(
-        cluster=cast(DockerCluster, SimpleNamespace(access=Access("nowhere"))),
+        cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
         run_dir=run_dir, run_id="0" * 16, seed=7, topics=(), progress=progress,
         phase=Phases(run_dir, progress), stop=threading.Event(),
     )  # fmt: skip

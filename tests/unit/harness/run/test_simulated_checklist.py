@@ -113,7 +113,11 @@ def test_a_program_that_stops_after_the_last_case_has_hung(simulate, change, aft
         ({"skip": "leader-deposed"}, Verdict.VALID),
     ],
 )
-def test_a_case_that_is_not_tried_must_be_left_out_by_name(simulate, settings, verdict):
+def test_a_case_that_is_not_tried_must_be_left_out_by_name(
+    simulate, monkeypatch, settings, verdict
+):
+    # As for a service, which keeps the brokers' real addresses.
+    monkeypatch.setattr("harness.run.app.applicability.is_imitated", lambda *_: False)
     run = simulate(Switches(cases=("leader-deposed", "sigterm")), **settings)
 
     assert run.result is verdict

@@ -7,6 +7,7 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.pods.strimzi import StrimziRoll
 from faults.pods.volume_loss import VolumeLoss
+from harness.cluster.gateway import OwnNames
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import FAULTS, fault_traits, lacking_capability
 from harness.run.injector import why_unsafe
@@ -53,6 +54,13 @@ def test_no_fault_is_permitted_beside_a_hidden_topic(tmp_path):
     with pytest.raises(UsageError, match=r"does not show to the run's user \(1\)") as error:
         cluster.other_topics()
     assert "payments" not in str(error.value)
+
+
+def test_a_topic_with_the_prefix_of_the_run_is_not_another_topic(tmp_path):
+    cluster = Cluster(tmp_path, {"run-orders": (0,), "orders": EVERYWHERE})
+    cluster._names = OwnNames(prefix="run-")
+
+    assert cluster.other_topics() == {"orders"}
 
 
 def test_no_fault_is_permitted_if_a_disk_cannot_be_read(tmp_path):

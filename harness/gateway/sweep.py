@@ -5,25 +5,26 @@ that keeps its place among the others. The response is then replaced with the er
 """
 
 import re
-import struct
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
-from fault_agent.proxy.fields import PRODUCE
-from fault_agent.proxy.framing import Request
-from fault_agent.proxy.layouts import LAYOUTS
-from fault_agent.proxy.messages import Message, has_error
+from harness.gateway import refusal
+from harness.gateway.batches import Batch
+from harness.gateway.codec import Buffer, Message, Undecodable
+from harness.gateway.framing import Change, Request
+from harness.gateway.partitions import first_of, partitions
 
-_LEAVE_GROUP, _API_VERSIONS = 13, 18
-_CLASSIC_KEYS = (11, 12, 14)
-_CLASSIC_MEMBER = re.compile(rb"-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
+_CLASSIC_APIS = ("JoinGroup", "Heartbeat", "SyncGroup")
+_CLASSIC_MEMBER = re.compile(r"-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$")
 """The classic protocol's member id is the client's id and a UUID. It shows before any heartbeat."""
-_DATA_KEYS = (PRODUCE, 1, 78)
+_DATA_APIS = ("Produce", "Fetch", "ShareFetch")
+_LAST_OF_CLIENTS = {"AddPartitionsToTxn": 3}
+"""Only brokers send later versions."""
 _NOT_ENOUGH_REPLICAS = 19
-_BATCH = struct.Struct(">16xb26xqhii")
-"""Magic, producer id, producer epoch, base sequence and the number of records."""
 _MAX_IN_FLIGHT, _BACKOFF_S = 5, 2.0
 _PATIENCE_S = 8.0
 """How long an API waits for a client to continue before it returns its next error."""
@@ -32,10 +33,13 @@ _PROGRESS_NS = 1_500_000_000
 _REST_S, _FATAL_REST_S = 0.2, 1.0
 """The time without errors after a client has continued, in which its retries succeed."""
 
+_KeyedBatch = tuple[tuple[object, ...], Batch]
+"""Its key is its producer id, epoch, topic and partition."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cell:
-    """An error of an API. README.md describes the fields."""
+    """An error of an API. compose/agent/README.md describes the fields."""
 
     api_key: int
     code: int
@@ -55,23 +59,19 @@ class Turn:
     cell: Cell
     number: int | None
     request: Request
-    message: Message
     connection: object
     record: Callable[[], dict[str, Any]]
     hit: dict[str, Any] | None = None
     busy_until_s: float = 0.0
 
-    def substitute(self) -> bytes | None:
-        """Return the frame that the broker gets instead of the request, if any."""
+    def substitute(self) -> Request:
+        """Return the request that the broker gets."""
+        request, body = self.request, self.request.body
         if "after" in self.cell.words:
-            return None
-        evicts = "evict" in self.cell.words and self.message.get("member")
-        texts = [self.request.client_id.encode()]
-        texts += [self.message["group"], self.message["member"]] if evicts else []
-        header = struct.pack(
-            ">hhi", _LEAVE_GROUP if evicts else _API_VERSIONS, 0, self.request.correlation_id
-        )
-        return _framed(header + b"".join(len(text).to_bytes(2) + text for text in texts))
+            return request
+        if "evict" in self.cell.words and body.get("MemberId"):
+            return request.instead(request.codec.definitions.keys["LeaveGroup"], 0, body)
+        return request.placeholder()
 
 
 class Sweep:
@@ -83,41 +83,33 @@ class Sweep:
         self._senders = senders
         self._open: list[Turn] = []
         self._seen: set[tuple[int, int, frozenset[str]]] = set()
-        self._classic: set[bytes] = set()
+        self._classic: set[str] = set()
         # By producer id, epoch and partition: the next sequence, how many came in order, and when.
         self._sequences: dict[tuple[object, ...], tuple[int, int, float]] = {}
         self._forgotten: dict[tuple[object, ...], Cell] = {}
 
     def reads(self, request: Request) -> bool:
         """Return whether `take` needs this request."""
-        layout = LAYOUTS.get(request.api_key)
-        is_needed = self.is_active or (self._forgotten and request.api_key == PRODUCE)
+        is_needed = self.is_active or (self._forgotten and request.api == "Produce")
         is_needed = is_needed or any(time.monotonic() < turn.busy_until_s for turn in self._open)
         is_sender = self._senders is None or re.search(self._senders, request.client_id)
-        return bool(layout and request.version <= layout.last_version and is_needed and is_sender)
+        is_of_client = request.version <= _LAST_OF_CLIENTS.get(request.api, request.version)
+        return bool(is_needed and is_sender and is_of_client and request.body)
 
     def unreached(self) -> list[int]:
         """Return the numbers of the remaining errors that some request could have got."""
         return [n for n, cell in self._left.items() if any(cell.fits(*s) for s in self._seen)]
 
     def take(
-        self, request: Request, frame: bytes, connection: object, opened_ns: int,
+        self, request: Request, connection: object, opened_ns: int,
         record: Callable[[], dict[str, Any]],
-    ) -> Turn | None:  # fmt: skip
-        """Return the turn of a whole request, if it gets an error. `record` journals its hit."""
-        try:
-            message = LAYOUTS[request.api_key].read_request(frame)
-        except EOFError:
-            return None
-        number, cell, batches = None, None, list(_batches(message))
-        if cell := next(filter(None, (self._forgotten.get(key) for key, *_ in batches)), None):
-            for key, _, _, part in batches:
-                part["code"] = self._forgotten[key].code if key in self._forgotten else (
-                    _NOT_ENOUGH_REPLICAS
-                )  # fmt: skip
-        else:
-            self._observe(request, message, connection, opened_ns)
-            kind = request.api_key, request.version, self._facts(request, message, batches)
+    ) -> Change | None:  # fmt: skip
+        """Return the change if a request gets an error. `record` journals its hit."""
+        number, batches = None, list(_batches(request))
+        lost = {key[2:]: self._forgotten[key] for key, _ in batches if key in self._forgotten}
+        if (cell := next(iter(lost.values()), None)) is None:
+            self._observe(request, connection, opened_ns)
+            kind = request.api_key, request.version, self._facts(request, batches)
             if not self.is_active or "exempt" in kind[2]:
                 return None
             # A later batch of the same producer will be known to be unwritten.
@@ -126,38 +118,41 @@ class Sweep:
                 return None
             cell = self._left[number]
         turn = Turn(
-            cell=cell, number=number, request=request, message=message, connection=connection,
-            record=record, busy_until_s=time.monotonic() + _PATIENCE_S,
+            cell=cell, number=number, request=request, connection=connection, record=record,
+            busy_until_s=time.monotonic() + _PATIENCE_S,
         )  # fmt: skip
         if number is not None:
             self._open.append(turn)
             # A leader without a producer's state accepts sequence 0, so a client may retry that.
             lasting = batches if "lasting" in cell.words else ()
-            self._forgotten |= {key: cell for key, sequence, *_ in lasting if sequence}
+            self._forgotten |= {key: cell for key, batch in lasting if batch.sequence}
             if "after" not in cell.words:
                 self._record(turn)
-        return turn
+        return turn.substitute(), partial(self._respond, turn, lost)
 
-    def respond(self, turn: Turn, frame: bytes) -> bytes:
-        """Return the frame that the client gets for the broker's response."""
-        cell, layout, source = turn.cell, LAYOUTS[turn.request.api_key], turn.message
-        errors, body = {"top" if "top" in cell.words else "error": cell.code}, None
+    def _respond(
+        self, turn: Turn, lost: Mapping[tuple[object, ...], Cell], frame: Buffer
+    ) -> Buffer:
+        """Return the response with the error. `lost` has the partitions of a lasting one."""
+        cell, request, response = turn.cell, turn.request, None
         if "after" not in cell.words:
-            body = layout.response_body(source, turn.request.version, errors)
+            response = refusal.empty_response(request)
         elif self.is_active and turn.number in self._left:
-            try:
-                source = layout.read_response(frame, turn.request.version)
-            except EOFError:
-                source = {"error": b"\xff"}
+            with suppress(Undecodable):
+                response = request.decode_response(frame)
             # A real error stays, because the request was not performed.
-            if not has_error(source):
-                body = layout.response_body(source, turn.request.version, errors)
-        if body is None:
+            response = None if refusal.has_error(response) else response
+        if response is not None:
+            response = refusal.with_error(request, response, cell.code, is_top="top" in cell.words)
+        if response is None:
             self._open = [each for each in self._open if each is not turn]
             return frame
+        for topic, index, partition in partitions(response) if lost else ():
+            own = lost.get((topic, index))
+            partition["ErrorCode"] = own.code if own else _NOT_ENOUGH_REPLICAS
         if turn.number is not None:
             (turn.hit or self._record(turn))["delivered_ns"] = time.monotonic_ns()
-        return _framed(frame[4:8] + body)
+        return request.encode_response(response)
 
     def _record(self, turn: Turn) -> dict[str, Any]:
         del self._left[turn.number or 0]
@@ -174,9 +169,7 @@ class Sweep:
         fitting = (n for n, c in self._left.items() if c.fits(*kind) and not (own and c.is_fatal))
         return next(fitting, None)
 
-    def _observe(
-        self, request: Request, message: Message, connection: object, opened_ns: int
-    ) -> None:
+    def _observe(self, request: Request, connection: object, opened_ns: int) -> None:
         """Journal a request as the sign that its client has continued after an error."""
         now_ns, now_s = time.monotonic_ns(), time.monotonic()
         for turn in self._open:
@@ -184,11 +177,11 @@ class Sweep:
             is_awaited = "delivered_ns" in hit and "continued_ns" not in hit
             if not is_awaited or turn.request.client_id != request.client_id:
                 continue
-            if is_same_api and request.api_key == PRODUCE:
-                is_same_api = not _partitions(message).isdisjoint(_partitions(turn.message))
+            if is_same_api and request.api == "Produce":
+                is_same_api = not _places(request.body).isdisjoint(_places(turn.request.body))
             # The instances of a program share their client id.
             is_own = self._senders or connection is turn.connection or opened_ns > hit["hit_ns"]
-            is_progress = turn.cell.api_key not in _DATA_KEYS and request.api_key in _DATA_KEYS
+            is_progress = turn.request.api not in _DATA_APIS and request.api in _DATA_APIS
             if (is_own and is_same_api) or (
                 is_progress and now_ns > hit["delivered_ns"] + _PROGRESS_NS
             ):
@@ -210,56 +203,42 @@ class Sweep:
         self._sequences[key] = sequence + count, streak, time.monotonic()
         return streak > (0 if time.monotonic() > previous_s + _BACKOFF_S else _MAX_IN_FLIGHT)
 
-    def _facts(self, request: Request, message: Message, batches: list[Any]) -> frozenset[str]:
+    def _facts(self, request: Request, batches: Sequence[_KeyedBatch]) -> frozenset[str]:
         """Return what a request shows about its client, in the words of `Cell.needs`."""
-
-        def number(name: str) -> int:
-            return int.from_bytes(message.get(name, b""), signed=True)
-
-        if request.api_key in _CLASSIC_KEYS:
-            self._classic.add(message["group"])
-        are_new = [self._is_new(key, sequence, count) for key, sequence, count, _ in batches]
-        is_transactional = bool(message.get("transaction")) or number("key_type") == 1
-        is_named = _CLASSIC_MEMBER.search(message.get("member") or b"")
-        is_classic = is_named or message.get("group") in self._classic
+        body, api = request.body, request.api
+        if api in _CLASSIC_APIS:
+            self._classic.add(body["GroupId"])
+        member, share_epoch = body.get("MemberId"), body.get("ShareSessionEpoch", 0)
+        generation = first_of(body, "GenerationId", "GenerationIdOrMemberEpoch", "MemberEpoch") or 0
+        are_new = [self._is_new(key, batch.sequence, batch.records) for key, batch in batches]
+        transactional_id = first_of(body, "TransactionalId", "V3AndBelowTransactionalId")
+        is_transactional = bool(transactional_id) or body.get("KeyType") == 1
+        is_classic = _CLASSIC_MEMBER.search(member or "") or body.get("GroupId") in self._classic
         # A leader accepts any sequence from a new producer, so the next batch would overtake.
-        is_first = any(key[1] == sequence == 0 for key, sequence, *_ in batches)
-        is_leaving = request.api_key in (68, 76) and number("generation") < 0
+        is_first = any(batch.epoch == batch.sequence == 0 for _, batch in batches)
+        is_leaving = api.endswith("GroupHeartbeat") and generation < 0
         facts = {
-            "exempt": is_first or is_leaving or number("share_epoch") < 0
-            or message.get("acks") == b"\0\0",
-            "acks_all": number("acks") == -1,
+            "exempt": is_first or is_leaving or share_epoch < 0 or body.get("Acks") == 0,
+            "acks_all": body.get("Acks") == -1,
             "idempotent": batches,
             "transactional": is_transactional,
             "plain": not is_transactional,
             "unwritten": is_transactional or all(are_new),
-            "classic": is_classic and message.get("member"),
-            "static": message.get("instance"),
-            "joined": number("generation") > 0 or number("session") or number("share_epoch"),
-            "joining": not (number("generation") or number("share_epoch")),
-            "stable": number("stable"),
-        }  # fmt: skip
-        for topic in message.get("topics", ()):
-            if (indexes := topic.get("indexes")) is not None:
-                topic["parts"] = [{"index": indexes[n : n + 4]} for n in range(0, len(indexes), 4)]
+            "classic": is_classic and member,
+            "static": first_of(body, "GroupInstanceId", "InstanceId"),
+            "joined": generation > 0 or body.get("SessionId") or share_epoch,
+            "joining": not (generation or share_epoch),
+            "stable": body.get("RequireStable"),
+        }
         return frozenset(name for name, is_true in facts.items() if is_true)
 
 
-def _batches(message: Message) -> Iterator[tuple[tuple[object, ...], int, int, Message]]:
-    """Yield the key, base sequence, record count and partition of each idempotent batch."""
-    for topic in message.get("topics", ()) if "acks" in message else ():
-        for part in topic["parts"]:
-            if len(part["records"] or b"") >= _BATCH.size:
-                magic, producer, epoch, sequence, count = _BATCH.unpack_from(part["records"])
-                if magic >= 2 and producer >= 0:
-                    place = topic.get("name") or topic.get("id"), part["index"]
-                    yield (producer, epoch, *place), sequence, count, part
+def _batches(request: Request) -> Iterator[_KeyedBatch]:
+    """Yield the idempotent batches of a Produce request."""
+    for topic, index, partition in partitions(request.body) if request.api == "Produce" else ():
+        if (batch := Batch.of(partition)).producer_id >= 0:
+            yield (batch.producer_id, batch.epoch, topic, index), batch
 
 
-def _partitions(message: Message) -> set[tuple[bytes, bytes]]:
-    topics = message["topics"]
-    return {(t.get("name") or t.get("id"), part["index"]) for t in topics for part in t["parts"]}
-
-
-def _framed(data: bytes) -> bytes:
-    return len(data).to_bytes(4) + data
+def _places(message: Message) -> set[tuple[object, int]]:
+    return {(topic, index) for topic, index, _ in partitions(message)}

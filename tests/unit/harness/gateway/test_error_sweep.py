@@ -1,34 +1,38 @@
 """The proxy's effect `sweep`. kafka-python decodes its responses, as an independent check."""
 
-import struct
-
 import pytest
 from confluent_kafka import KafkaError
 
-from fault_agent.proxy import sweep as module
-from fault_agent.proxy.framing import parse_request
-from fault_agent.proxy.layouts import LAYOUTS
-from fault_agent.proxy.messages import has_error
-from fault_agent.proxy.sweep import Cell, Sweep
 from faults.support.broker_errors import broker_errors
-from tests.unit.compose.test_program_proxy import HEARTBEAT, frame
-from tests.unit.compose.test_request_proxy import END_TXN, PRODUCE, response, run
+from harness.gateway import refusal
+from harness.gateway import sweep as module
+from harness.gateway.partitions import partitions
+from harness.gateway.sweep import Cell, Sweep
+from harness.provision.message_definitions import codec
+from tests.unit.harness.gateway.bench import (
+    END_TXN,
+    PRODUCE,
+    frame,
+    parsed,
+    read_frame,
+    responses,
+    run,
+    written,
+)
+from tests.unit.harness.gateway.samples import SIDES, sample
 
-FETCH, LEAVE_GROUP, API_VERSIONS = 1, 13, 18
-END = frame(END_TXN, 1, False)
+HEARTBEAT, LEAVE_GROUP, API_VERSIONS = 12, 13, 18
+END = frame(END_TXN, 1)
 
 
 def produce(sequence, epoch=0, acks=-1, partition=0, producer=5):
-    batch = struct.pack(">16xb26xqhii", 2, producer, epoch, sequence, 1)
-    return frame(
-        PRODUCE, 7, False, None, struct.pack(">hi", acks, 0), (1,), "t", (1,),
-        struct.pack(">i", partition), (len(batch),), batch,
-    )  # fmt: skip
+    body = written("t", partition, acks, producer=producer, epoch=epoch, sequence=sequence)
+    return frame(PRODUCE, 7, **body)
 
 
 def produced(code):
-    body = struct.pack(">iih1siihqqqi", 1, 1, 1, b"t", 1, 0, code, 9, -1, 0, 0)
-    return len(body).to_bytes(4) + body
+    results = [{"Name": "t", "PartitionResponses": [{"ErrorCode": code, "BaseOffset": 9}]}]
+    return codec().encode_response(PRODUCE, 7, 1, {"Responses": results})
 
 
 class Client:
@@ -51,16 +55,16 @@ class Client:
     def send(self, data, real=b"", after_s=0.3, connection="first"):
         """Return the API that the broker gets, and the error that replaces its response, or 0."""
         self.now_s += after_s
-        request = parse_request(data)
-        turn = self.sweep.reads(request) and self.sweep.take(
-            request, data, connection, 0, self.record
-        )
-        if not turn:
+        request = parsed(data)
+        change = self.sweep.reads(request) and self.sweep.take(request, connection, 0, self.record)
+        if not change:
             return request.api_key, 0
-        sent, real = turn.substitute() or data, real or response(1)
-        returned = self.sweep.respond(turn, real)
-        code = int.from_bytes(returned[23:25] if request.api_key == PRODUCE else returned[12:14])
-        return parse_request(sent).api_key, 0 if returned == real else code
+        sent, restore = change
+        real = real or sent.encode_response({})
+        if (returned := restore(real)) == real:
+            return sent.api_key, 0
+        response = request.decode_response(returned)
+        return sent.api_key, next((p for _, _, p in partitions(response)), response)["ErrorCode"]
 
 
 def cell(api_key, code, *words, **fields):
@@ -98,7 +102,7 @@ def test_an_error_after_an_append_needs_the_append(monkeypatch):
 def test_a_member_is_removed_before_it_is_called_unknown(monkeypatch):
     client = Client(monkeypatch, cell(HEARTBEAT, 25, "evict"))
 
-    assert client.send(frame(HEARTBEAT, 4, True, "g", bytes(4), "m", None))[0] == LEAVE_GROUP
+    assert client.send(frame(HEARTBEAT, 4, GroupId="g", MemberId="m"))[0] == LEAVE_GROUP
 
 
 def test_a_fatal_error_is_the_only_one_in_flight(monkeypatch):
@@ -153,19 +157,20 @@ def test_some_requests_are_never_hit(monkeypatch, request_):
     assert Client(monkeypatch, cell(PRODUCE, 6)).send(request_) == (PRODUCE, 0)
 
 
-def test_an_error_keeps_its_place_among_pipelined_responses():
-    first, second, third = (END[:8] + n.to_bytes(4) + END[12:] for n in (1, 2, 3))
-    other = first[:4] + (60).to_bytes(2) + first[6:]
+@pytest.mark.parametrize("front", ["agent", "entrance"])
+def test_an_error_keeps_its_place_among_pipelined_responses(front):
+    sent = frame("DescribeCluster", 1, 1), frame(END_TXN, 1, 2), frame(END_TXN, 1, 3)
 
     async def test(bench):
         rule = bench.arm("sweep", cells=[cell(END_TXN, 16)])
-        reader, _ = await bench.connect(other, second, third)
-        expected = response(1) + struct.pack(">iiih", 10, 2, 0, 16) + response(3)
+        reader, _ = await bench.connect(*sent)
 
-        assert await reader.readexactly(len(expected)) == expected
+        assert await responses(reader) == [1]
+        for request, code in zip(sent[1:], (16, 0), strict=True):
+            assert await read_frame(reader) == parsed(request).encode_response({"ErrorCode": code})
         assert [hit["cell"] for hit in rule.hits] == [0]
 
-    run(test)
+    run(test, front=front)
 
 
 def test_the_table_has_known_codes_and_conditions():
@@ -176,9 +181,9 @@ def test_the_table_has_known_codes_and_conditions():
     other_names = {"UNKNOWN_SERVER_ERROR": -1, "CORRUPT_MESSAGE": 2, "MESSAGE_TOO_LARGE": 10}
 
     for error in broker_errors():
-        parsed = Cell(**error.cell())
-        assert facts.issuperset(parsed.needs), error
-        assert parsed.since <= LAYOUTS[parsed.api_key].last_version, error
+        own = Cell(**error.cell())
+        assert facts.issuperset(own.needs), error
+        assert own.since <= codec().definitions.versions(own.api_key)[-1], error
         assert error.code == getattr(
             KafkaError, error.name, other_names.get(error.name, error.code)
         )
@@ -191,17 +196,22 @@ def test_another_library_reads_every_version_of_an_error_response(api):
 
     modules = (consumer, metadata, producer)
     known = [each for m in modules if (each := getattr(m, f"{api}Response", None))]
-    topics = {"topics": [{"parts": [{}]}]}
-    source = topics | {"groups": [topics], "all": [{}], "brokers": [{}]}
+    definitions = codec().definitions
 
     for error in (each for each in broker_errors() if each.api == api):
-        parsed = Cell(**error.cell())
-        layout, errors = LAYOUTS[parsed.api_key], {"top" if "top" in parsed.words else "error": 77}
-        for version in range(parsed.since, layout.last_version + 1):
-            body = layout.response_body(source, version, errors)
-            assert has_error(layout.read_response(bytes(8) + body, version)), (error, version)
+        own = Cell(**error.cell())
+        key, is_top = own.api_key, "top" in own.words
+        for version in definitions.versions(key):
+            if not own.since <= version <= module._LAST_OF_CLIENTS.get(api, version):
+                continue
+            asked, returned = (definitions.message(key, version, side) for side in SIDES)
+            request = parsed(frame(key, version, **sample(asked)))
+            real = sample(returned) if "after" in own.words else refusal.empty_response(request)
+            body = request.encode_response(refusal.with_error(request, real, 77, is_top=is_top))
+            assert "ErrorCode': 77" in repr(request.decode_response(body)), (error, version)
+            assert refusal.has_error(request.decode_response(body))
             for decoder in (d for d in known if d.min_version <= version <= d.max_version):
-                fields = body[version >= layout.first_flexible :]
+                fields = body[4 + returned.is_flexible :]
                 decoded = decoder.decode(fields, version=version)
                 decoded._header = None
                 assert decoded.encode(version=version) == fields

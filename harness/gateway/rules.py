@@ -1,23 +1,22 @@
 """A fault in the proxy: which requests it selects, and the journal of its hits."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
 
-from fault_agent import AgentError
-from fault_agent.proxy.census import Census
-from fault_agent.proxy.framing import Request
-from fault_agent.proxy.sweep import Sweep
+from harness.gateway.census import Census
+from harness.gateway.framing import Request
+from harness.gateway.sweep import Sweep
 
 OBSERVER_ID = "kafka-chaos"
 """The client id of the harness's own connections, which are never hit."""
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
 ON_NEW_CONNECTIONS = ("close", "silence")
-_PASSIVE = ("reset", "sweep", "watch", *ON_NEW_CONNECTIONS)
-"""The effects that select no request."""
+_PASSIVE = ("reset", "sweep", "watch", "failover", *ON_NEW_CONNECTIONS)
+"""The effects whose settings select no request."""
 _EFFECTS = ("hold", "drop", "delay", "cut_off", "refuse", *_PASSIVE)
 _HANDSHAKE_KEYS = (17, 18, 36)
 """SaslHandshake, ApiVersions and SaslAuthenticate, which are hit only if a rule names them."""
@@ -25,14 +24,14 @@ _WRITE_KEYS = (0, 8, 26, 28, 79)
 """Produce, OffsetCommit, EndTxn, TxnOffsetCommit and ShareAcknowledge."""
 
 Route = tuple[int, int]
-"""A container's pid and a listener's port."""
+"""In the agent, a container's pid and a port. In the gateway, a node id and one of its aliases."""
 Hit = dict[str, Any]
-"""An entry of the journal; README.md lists its keys."""
+"""An entry of the journal; compose/agent/README.md lists its keys."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """The parameters of a rule; README.md describes them."""
+    """The parameters of a rule; compose/agent/README.md describes them."""
 
     effect: str
     api_key: int | None = None
@@ -54,12 +53,16 @@ class Settings:
     error_code: int = 0
     cells: tuple[object, ...] = ()
     senders: str | None = None
+    alias: int | None = None
+    how: str = ""
+    victim: str = ""
+    topics: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if self.effect not in _EFFECTS:
-            raise AgentError(f"The effect {self.effect!r} is not one of {', '.join(_EFFECTS)}.")
+            raise ValueError(f"The effect {self.effect!r} is not one of {', '.join(_EFFECTS)}.")
         if self.every < 1 or self.ms < 0:
-            raise AgentError(f"A rule cannot have every={self.every} and ms={self.ms}.")
+            raise ValueError(f"A rule cannot have every={self.every} and ms={self.ms}.")
 
 
 @dataclass(slots=True, eq=False)
@@ -68,13 +71,19 @@ class Rule:
 
     Attributes:
         routes: the node id of each listener that it applies to.
+        nodes: in the gateway, it applies to all listeners of these nodes instead; of all if empty.
         pending: for each held request or delayed response, the function that delivers it now.
+        chooses: selects requests for an effect that has no other way to.
+        facts: further entries of its journal.
         unanswered: the number of held requests whose connection to the broker is still open, or of
             silent connections that their senders have not closed.
     """
 
     settings: Settings
     routes: dict[Route, int] = field(default_factory=dict)
+    nodes: Collection[int] | None = None
+    facts: dict[str, Any] = field(default_factory=dict)
+    chooses: Callable[[Route, Request], bool] = lambda *_: False
     is_active: bool = True
     matched: int = 0
     selected: int = 0
@@ -95,20 +104,32 @@ class Rule:
         if self.settings.effect == "sweep":
             self.sweep = Sweep(self.settings.cells, self.settings.senders)
 
+    def covers(self, route: Route) -> bool:
+        if self.nodes is None:
+            return route in self.routes
+        return (not self.nodes or route[0] in self.nodes) and self.settings.alias in (
+            None,
+            route[1],
+        )
+
+    def node_of(self, route: Route) -> int:
+        return self.routes.get(route, route[0])
+
     def applies_to(self, address: str, client_id: str) -> bool:
         """Return whether a sender is the user's program, if the rule is only for that."""
         settings = self.settings
         if settings.addresses:
             return address in settings.addresses
-        is_limited = settings.of_program or settings.effect == "cut_off"
         is_own = client_id == OBSERVER_ID or client_id.startswith(settings.own_prefix)
-        return not (is_limited and (is_own or address in settings.other_addresses))
+        return not (settings.of_program and (is_own or address in settings.other_addresses))
 
     def selects(self, route: Route, request: Request) -> bool:
         """Count a request, and return whether to hit it."""
         settings = self.settings
-        if not self.is_active or route not in self.routes or settings.effect in _PASSIVE:
+        if not self.is_active or not self.covers(route):
             return False
+        if settings.effect in _PASSIVE:
+            return self.chooses(route, request)
         if settings.effect == "cut_off":
             is_due = not self.selected and time.monotonic() >= self._start_s
             matches = is_due and request.api_key in settings.api_keys
@@ -140,17 +161,18 @@ class Rule:
         """Return whether a request of the program must not reach the broker."""
         keys = _WRITE_KEYS if self.selected else self.settings.blocked_keys
         is_cut_off = self.is_active and self.settings.effect == "cut_off"
-        return is_cut_off and route in self.routes and request.api_key in keys
+        return is_cut_off and self.covers(route) and request.api_key in keys
 
     def record(self, route: Route, sender: str, request: Request | None) -> Hit:
         """Journal a hit on a request, or on a whole connection."""
-        hit: Hit = {"node": self.routes[route], "client_id": sender, "hit_ns": time.monotonic_ns()}
+        node, now_ns = self.node_of(route), time.monotonic_ns()
+        hit: Hit = {"node": node, "client_id": sender, "hit_ns": now_ns}
         if request is not None:
             hit |= {"api_key": request.api_key, "correlation_id": request.correlation_id}
         self.hit_count += 1
         if len(self.hits) < MAX_JOURNAL or self.settings.effect == "hold":
             self.hits.append(hit)
-            if self.settings.effect not in ("delay", "cut_off", "refuse", "sweep"):
+            if self.settings.effect not in ("delay", "cut_off", "refuse", "sweep", "failover"):
                 self._disconnected.setdefault(sender, []).append(hit)
         return hit
 
