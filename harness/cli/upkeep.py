@@ -19,6 +19,16 @@ from harness.cli.options import (
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 
+# Without variables: one that is set for runs must not replace the checks of this machine.
+Bootstrap = Annotated[
+    list[str] | None,
+    typer.Option("--bootstrap", metavar="HOST:PORT,…", help="Check the login and the ACLs there."),
+]
+MayRead = Annotated[
+    list[str] | None,
+    typer.Option("--app-may-read", metavar="TOPIC,…", help="Also check Read on these topics."),
+]
+
 
 def doctor(
     fix: Annotated[bool, typer.Option("--fix", help="Install what is missing.")] = False,
@@ -28,29 +38,41 @@ def doctor(
     context: KubeContext = None,
     agent_image: AgentImage = None,
     agent_namespace: AgentNamespace = None,
+    bootstrap: Bootstrap = None,
+    app_may_read: MayRead = None,
     client_config: ClientConfig = None,
     as_json: Json = False,
 ) -> None:
     """Check that this machine can run experiments, and show how to fix what is missing.
 
-    With --kafka, also build the images for those versions. With --kubernetes, check that cluster
-    and your rights in it instead of Docker.
+    With --kafka, also build the images for those versions. With --kubernetes or --bootstrap, check
+    that cluster and your rights in it instead of Docker.
     """
     from harness.provision.doctor import diagnose
 
-    versions = [version.strip() for version in (kafka or "").split(",") if version.strip()]
+    versions, servers, readable = _items([kafka or ""]), _items(bootstrap), _items(app_may_read)
     spec = _cluster_on_kubernetes(
         kubernetes=kubernetes, kube_context=context, agent_image=agent_image,
         agent_namespace=agent_namespace, client_config=client_config,
     )  # fmt: skip
-    if spec is None:
+    if spec and servers:
+        raise UsageError("doctor checks one cluster: leave out --bootstrap or --kubernetes.")
+    if readable and not servers:
+        raise UsageError("doctor --app-may-read needs --bootstrap.")
+    if spec is None and not servers:
         findings = diagnose(fix=fix, quick=quick, say=console.say, versions=versions)
     elif fix or versions:
-        raise UsageError("doctor --kubernetes changes nothing: leave out --fix and --kafka.")
+        flag = "--kubernetes" if spec else "--bootstrap"
+        raise UsageError(f"doctor {flag} changes nothing: leave out --fix and --kafka.")
     else:
+        from harness.cluster import outside_doctor
         from harness.cluster.kubernetes.doctor import diagnose as diagnose_cluster
+        from harness.security.access import Access
 
-        findings = tuple(diagnose_cluster(spec))
+        access = Access(",".join(servers), client_config)
+        findings = tuple(
+            diagnose_cluster(spec) if spec else outside_doctor.diagnose(access, readable)
+        )
         for finding in findings:
             console.say(finding.line())
     if as_json:
@@ -92,6 +114,10 @@ def clean(
     console.say(
         f"Removed {done.containers} containers, {done.networks} networks, {done.volumes} volumes."
     )
+
+
+def _items(lists: list[str] | None) -> list[str]:
+    return [item.strip() for text in lists or () for item in text.split(",") if item.strip()]
 
 
 def _cluster_on_kubernetes(**flags: str | None) -> ClusterSpec | None:

@@ -35,11 +35,11 @@ def diagnose(spec: ClusterSpec) -> Iterator[CheckResult]:
                 version = found.describe(spec).kafka
                 return f"{len(found.brokers)} brokers of Kafka {version}, through {access.route}"
 
-        yield _result(target, reach_brokers, "no run can start")
-    yield _result("Java", lambda: str(find_java().program), "no run can be verified")
+        yield result_of(target, reach_brokers, "no run can start")
+    yield result_of("Java", lambda: str(find_java().program), "no run can be verified")
 
 
-def _result(name: str, attempt: Callable[[], str], cost: str) -> CheckResult:
+def result_of(name: str, attempt: Callable[[], str], cost: str) -> CheckResult:
     try:
         is_ok, detail = True, attempt()
     except KafkaChaosError as error:
