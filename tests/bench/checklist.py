@@ -5,6 +5,9 @@ The goal is that at most one bug is missed, and that every twin is VALID. All bu
 their library's default timeouts. Identical twins run once, and runs that are in `--store` already
 are not repeated. With `--alone`, a wrong program gets only its expected case, which saves an hour.
 The Java programs need Maven and a JDK.
+
+With `--imitated`, each program whose case the gateway can imitate gets that case twice: with the
+real fault, and on `--bootstrap`. The goal is that the results are the same.
 """
 
 import argparse
@@ -16,6 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness.core.app.case import CASES
+from kafka_chaos import launch
 from tests.bench._goals import Goal, exit_code
 
 _FOLDER = Path(__file__).with_name("programs")
@@ -144,9 +148,12 @@ def _result(program, variant, store, *, is_alone):
         program = PROGRAMS[_SAME_TWIN.get(program.name, program.name)]
     is_alone = is_alone and variant == "wrong"
     folder = store / f"{program.name}-{variant}{'-alone' * is_alone}"
+    return _run(program.arguments(variant, is_alone=is_alone), folder)
+
+
+def _run(words, folder):
     file = folder / "latest" / "verdict.json"
     if not file.is_file():
-        words = program.arguments(variant, is_alone=is_alone)
         command = [sys.executable, "-m", "kafka_chaos", "run", *words]
         subprocess.run([*command, "--store", folder], check=False)
     verdict = json.loads(file.read_text()) if file.is_file() else {}
@@ -158,15 +165,39 @@ def _result(program, variant, store, *, is_alone):
     }
 
 
+def _compare_imitations(names, store):
+    runs = {
+        f"{name}-{variant}": PROGRAMS[name].arguments(variant, is_alone=True)
+        for name in names
+        if CASES[PROGRAMS[name].case].imitation
+        for variant in ("wrong", "right")
+    }
+    results = {name: {"real": _run(words, store / f"{name}-alone")} for name, words in runs.items()}
+    with launch() as cluster:
+        for name, words in runs.items():
+            outside = [*words, "--bootstrap", cluster.bootstrap]
+            results[name]["imitated"] = _run(outside, store / f"{name}-imitated")
+    sys.stdout.write(json.dumps(results, indent=2) + "\n")
+    different = sum(
+        any(of["real"][key] != of["imitated"][key] for key in ("verdict", "failed"))
+        or of["real"]["verdict"] is None
+        for of in results.values()
+    )
+    return exit_code([Goal(name="programs with another result", measured=different, at_most=0)])
+
+
 def main(arguments):
     """Print one JSON document; return 1 if two bugs are missed, or a twin is not VALID."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench checklist", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME")
     parser.add_argument("--store", type=Path, default=Path("runs", "bench-checklist"))
     parser.add_argument("--alone", action="store_true")
+    parser.add_argument("--imitated", action="store_true")
     options = parser.parse_args(arguments)
     if unknown := set(options.names) - set(PROGRAMS):
         parser.error(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(PROGRAMS)}")
+    if options.imitated:
+        return _compare_imitations(options.names or PROGRAMS, options.store)
     results = {
         name: {
             each: _result(PROGRAMS[name], each, options.store, is_alone=options.alone)

@@ -1,11 +1,10 @@
-"""Compare a producer's throughput through the idle request proxy with its direct throughput.
+"""Compare a producer's throughput through the idle gateway with its direct throughput.
 
-    kafka-chaos bench proxy [--rounds 5] [--records 500000]
+    kafka-chaos bench proxy [--rounds 5] [--records 500000] [--security ssl]
 
 One librdkafka producer sends 100-byte records, unthrottled and with acks=all, to three partitions
-with three replicas. Each round measures both paths on the same cluster, in alternating order; the
-proxy is on the client listener of every broker. The first round is a warm-up. The result is the
-median of the rounds' ratios.
+with three replicas. Each round measures both paths on the same cluster, in alternating order. The
+first round is a warm-up. The result is the median of the rounds' ratios.
 """
 
 import argparse
@@ -15,10 +14,8 @@ from statistics import median
 
 from confluent_kafka import Producer
 
-from faults.connection_reset import ConnectionReset
 from harness.cli.console import say
-from harness.cluster.docker.docker_cluster import DockerCluster
-from harness.core.cluster import Lease, TopicSpec
+from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
 from tests.bench._goals import against_record, exit_code
@@ -27,15 +24,6 @@ TOPIC = "proxy-bench"
 PARTITIONS = 3
 _RECORD = bytes(100)
 _LIMIT_S = 300.0
-
-
-def records_per_s(cluster: DockerCluster, records: int, *, is_proxied: bool) -> float:
-    if is_proxied:
-        lease = Lease(fault_id="bench", hold_s=_LIMIT_S, limit_s=_LIMIT_S)
-        ConnectionReset("client").prepare(cluster.leased(lease))
-    rate = produce(cluster.access.config(), records)
-    cluster.agent.heal_all()
-    return rate
 
 
 def produce(access: dict[str, str], records: int) -> float:
@@ -57,18 +45,21 @@ def main(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="kafka-chaos bench proxy", description=__doc__)
     parser.add_argument("--rounds", type=int, default=5, help="rounds after the warm-up")
     parser.add_argument("--records", type=int, default=500_000, help="records per round and path")
+    parser.add_argument("--security", choices=("plaintext", "ssl"), default="plaintext")
     given = parser.parse_args(arguments)
     ratios = []
-    with launch(ClusterSpec()) as cluster:
+    with launch(ClusterSpec(security=given.security)) as cluster:
         cluster.create_topic(TopicSpec(name=TOPIC, partitions=PARTITIONS, replication_factor=3))
+        paths = {False: cluster.access.config(), True: cluster.open_entrance().access.config()}
         for number in range(given.rounds + 1):
             order = (False, True) if number % 2 else (True, False)
-            rates = {p: records_per_s(cluster, given.records, is_proxied=p) for p in order}
+            rates = {p: produce(paths[p], given.records) for p in order}
             ratios.append(rates[True] / rates[False])
             say(
                 f"{f'round {number}' if number else 'warm-up'}: direct {rates[False]:,.0f}, "
                 f"proxied {rates[True]:,.0f} records/s, ratio {ratios[-1]:.2f}"
             )
-    goal = against_record("proxy", "proxied / direct", median(ratios[1:]))
+    name = "proxied / direct" + " with TLS" * (given.security == "ssl")
+    goal = against_record("proxy", name, median(ratios[1:]))
     say(f"load average {os.getloadavg()[0]:.1f} on {os.cpu_count()} cores")
     return exit_code([goal])

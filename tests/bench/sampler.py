@@ -15,7 +15,7 @@ from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
 from tests.bench._goals import against_record, exit_code
-from tests.bench.proxy import PARTITIONS, TOPIC, records_per_s
+from tests.bench.proxy import PARTITIONS, TOPIC, produce
 
 
 def main(arguments: list[str]) -> int:
@@ -28,7 +28,7 @@ def main(arguments: list[str]) -> int:
         with launch(ClusterSpec(samples_replicas=is_sampled)) as cluster:
             cluster.create_topic(TopicSpec(name=TOPIC, partitions=PARTITIONS, replication_factor=3))
             rounds = range(given.rounds)
-            own = [records_per_s(cluster, given.records, is_proxied=False) for _ in rounds]
+            own = [produce(cluster.access.config(), given.records) for _ in rounds]
         warm = own[given.rounds // 2 :]
         rates[is_sampled] += warm
         say(f"{'with' if is_sampled else 'without'} the sampler: {median(warm):,.0f} records/s")
