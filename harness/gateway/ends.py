@@ -50,6 +50,8 @@ class End(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.is_closed, self.has_failed = True, exc is not None
+        # With TLS it has a buffer of 256 KiB, and the closed connection may be kept for long.
+        del self.transport
         self._on_end(self)
 
     def pause_writing(self) -> None:
