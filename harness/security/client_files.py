@@ -6,7 +6,7 @@ from pathlib import Path
 from harness.core.secrets.masking import MASKS
 from harness.core.secrets.passwords import is_secret_name
 from harness.security.access import Access
-from harness.security.client_properties import properties_trusting
+from harness.security.client_properties import properties_for_gateway
 
 PROPERTIES = "KAFKA_CLIENT_PROPERTIES"
 
@@ -21,15 +21,14 @@ def write_client_files(
     if not access.properties:
         return None, {}
     source = Path(access.cwd, access.properties)
-    if not authority:
-        return str(source), {PROPERTIES: str(source)}
     security, variables = access.security() | {"ssl.ca.pem": authority}, {}
-    for part in ("ca", "certificate", "key"):
+    for part in ("ca", "certificate", "key") if authority else ():
         if text := security.get(f"ssl.{part}.pem"):
             (folder / f"{part}.pem").write_text(text, encoding="utf-8")
             variables[f"KAFKA_SSL_{part.upper()}_LOCATION"] = str(folder / f"{part}.pem")
     file = folder / "client.properties"
-    file.write_text(properties_trusting(source, folder / "ca.pem", cwd=Path(access.cwd)))
+    trusted = folder / "ca.pem" if authority else None
+    file.write_text(properties_for_gateway(source, trusted, cwd=Path(access.cwd)))
     return str(file), variables | {PROPERTIES: str(file)}
 
 

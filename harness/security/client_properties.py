@@ -40,6 +40,7 @@ _VERIFICATION = "enable.ssl.certificate.verification"
 _KEY_NAME = re.compile(r"[a-z][a-z0-9_-]*(\.[\w-]+)+|[a-z_]{1,20}", re.ASCII)
 """Other keys are never printed: they can be pieces of a secret whose continuation is broken."""
 _IDENTITY_FILES = ("ssl.keystore.location", "ssl.certificate.location", "ssl.key.location")
+_OF_THE_REAL_BROKERS = ("ssl.truststore.", "ssl.ca.", "bootstrap.servers", "metadata.broker.list")
 _OF_LIBRDKAFKA = re.compile(
     r"ssl\.(ca|certificate)\.|sasl\.(username|mechanisms|oauthbearer\.method)"
 )
@@ -66,23 +67,24 @@ def read_client_properties(path: Path, *, cwd: Path = Path()) -> Config:
     return _security(_File(path, cwd, _load(path)))
 
 
-def properties_trusting(path: Path, authority: Path, *, cwd: Path) -> str:
-    """Return the text of a file with another CA, and with all its other settings.
+def properties_for_gateway(path: Path, authority: Path | None, *, cwd: Path) -> str:
+    """Return the text of a file without its brokers, with another CA, and with all else.
 
     The CA has Java's keys, unless the file has one that only librdkafka knows.
     """
     import javaproperties
 
     file = _File(path, cwd, _load(path))
-    values = {
-        k: v for k, v in file.values.items() if not k.startswith(("ssl.truststore.", "ssl.ca."))
-    }
+    values = {k: v for k, v in file.values.items() if not k.startswith(_OF_THE_REAL_BROKERS)}
     for name in filter(file.first_set, _IDENTITY_FILES):
         values[name] = str(file.location(name))
-    if any(_OF_LIBRDKAFKA.match(name) for name in file.values):
-        return javaproperties.dumps(values | {"ssl.ca.location": str(authority)}, timestamp=False)
-    trust = {"ssl.truststore.location": str(authority), "ssl.truststore.type": "PEM"}
-    return javaproperties.dumps(values | trust, timestamp=False)
+    if authority and any(_OF_LIBRDKAFKA.match(name) for name in file.values):
+        values["ssl.ca.location"] = str(authority)
+    elif authority:
+        values |= {"ssl.truststore.location": str(authority), "ssl.truststore.type": "PEM"}
+    # Java needs none of these escapes in a value, and kcat would keep their backslashes.
+    text = javaproperties.dumps(values, timestamp=False)
+    return re.sub(r"\\(.)", lambda escape: escape[escape[1] in ":=#!"], text)
 
 
 def summarize_client_properties(path: Path) -> ClientConfigSummary:

@@ -166,10 +166,13 @@ def test_the_password_is_only_in_the_variables_that_are_not_stored(folder, text,
     assert masks._names == {HUSH: "KAFKA_SASL_PASSWORD"}
 
 
-def test_without_tls_a_client_gets_the_user_s_own_file_or_none(tmp_path):
-    access = access_with(tmp_path, "security.protocol=PLAINTEXT")
-    own = str(tmp_path / "user.properties")
+def test_a_client_gets_neither_the_real_brokers_nor_escapes_that_kcat_would_keep(tmp_path):
+    login = "security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\nsasl.username=a\n"
+    login += "sasl.password=b+c:/d#==\n"
+    access = access_with(tmp_path, f"bootstrap.servers=real:9092\n{login}")
 
-    assert write_client_files(access, "", tmp_path) == (own, {PROPERTIES: own})
+    path, variables = write_client_files(access, "", tmp_path)
+
+    assert (Path(path).read_text(), variables) == (login, {PROPERTIES: path})
     assert write_client_files(Access(""), "", tmp_path) == (None, {})
     assert with_credentials({}) == {}
