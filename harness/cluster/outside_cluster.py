@@ -5,20 +5,25 @@ from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka.admin import AdminClient
 
 from harness.cluster import own_names
 from harness.cluster.agentless_cluster import AgentlessCluster, unavailable
 from harness.cluster.gateway import Gateway, OwnNames
-from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.cluster import Address, Broker
 from harness.core.deployment.spec import ClusterSpec
+from harness.core.errors import ClusterBroken, UsageError
 from harness.core.support.progress import Say
-from harness.core.wait import wait_until
+from harness.core.wait import occurs
 from harness.security.access import Access
 from harness.security.oauth import check_token_endpoint
 
-_CONNECT_TIMEOUT_S, _COUNT_S = 30.0, 5.0
+_CONNECT_TIMEOUT_S, _ATTEMPT_S = 30.0, 5.0
 
 
 class OutsideCluster(AgentlessCluster):
@@ -95,10 +100,7 @@ class PrefixedCluster(OutsideCluster):
 def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:
     """Connect to a running cluster; raises ClusterBroken if no broker responds."""
     access = Access(str(spec.bootstrap), spec.client_config)
-    check_token_endpoint(access.security())
-    addresses = wait_until(
-        Admin(access).addresses, timeout_s=_CONNECT_TIMEOUT_S, what=f"a broker at {spec.bootstrap}"
-    )
+    addresses = log_in_to(access, timeout_s=_CONNECT_TIMEOUT_S)
     cluster = OutsideCluster(replace(spec, brokers=len(addresses)), folder, access, addresses)
     ids = ", ".join(str(broker.node_id) for broker in cluster.brokers)
     say(f"The cluster at {spec.bootstrap} has the brokers {ids}.")
@@ -109,6 +111,33 @@ def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:
     return cluster
 
 
+def log_in_to(access: Access, *, timeout_s: float) -> dict[int, Address]:
+    """Return the brokers' addresses.
+
+    Raises:
+        UsageError: a broker has refused the login.
+        ClusterBroken: none has responded.
+    """
+    check_token_endpoint(access.security())
+    errors: list[KafkaError] = []
+    config: dict[str, Any] = {"log_level": 0, "error_cb": errors.append}
+    client, brokers = AdminClient(CLIENT_CONFIG | access.config() | config), dict[int, Address]()
+
+    def has_listed() -> bool:
+        with suppress(KafkaException):
+            listed = client.list_topics(timeout=_ATTEMPT_S).brokers.values()
+            brokers.update({each.id: (str(each.host), each.port) for each in listed})
+        client.poll(0)
+        for error in (each for each in errors if each.code() == KafkaError._AUTHENTICATION):
+            raise UsageError(f"The login of --client-config was refused: {error.str()}")
+        return bool(brokers)
+
+    if not occurs(has_listed, timeout_s=timeout_s, what=f"a broker at {access.bootstrap}"):
+        reasons = [each.str() for each in errors if each.code() != KafkaError._ALL_BROKERS_DOWN]
+        raise ClusterBroken(" ".join([f"No broker at {access.bootstrap} responds.", *reasons[:1]]))
+    return brokers
+
+
 @cache
 def count_brokers(access: Access) -> int | None:
     """Return the number of brokers, for planning; None if the cluster does not respond at once."""
@@ -117,7 +146,7 @@ def count_brokers(access: Access) -> int | None:
         with (
             suppress(OSError, ValueError),
             closing(
-                BrokerSocket((host.strip("[]"), int(port)), access.security(), timeout_s=_COUNT_S)
+                BrokerSocket((host.strip("[]"), int(port)), access.security(), timeout_s=_ATTEMPT_S)
             ) as broker,
         ):
             return len(broker.send("Metadata", 1, Topics=[])["Brokers"])

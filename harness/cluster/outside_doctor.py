@@ -2,24 +2,18 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
-from contextlib import closing, suppress
-from typing import Any
+from contextlib import closing
 from uuid import uuid4
 
-from confluent_kafka import KafkaError, KafkaException
-from confluent_kafka.admin import AdminClient
-
 from harness.cluster.kubernetes.doctor import result_of
-from harness.cluster.protocol.admin import CLIENT_CONFIG
+from harness.cluster.outside_cluster import log_in_to
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.core.cluster import Address
 from harness.core.deployment.spec import NAME_PREFIX
-from harness.core.errors import ClusterBroken
 from harness.host.java import find_java
 from harness.provision.doctor import CheckResult
 from harness.provision.message_definitions import definitions_file
 from harness.security.access import Access
-from harness.security.oauth import check_token_endpoint
 
 _TIMEOUT_S, _NO_RUN = 10.0, "no run can start"
 _ON_TOPICS = {"Create": 5, "Delete": 6, "Read": 3, "Write": 4, "DescribeConfigs": 10}
@@ -35,8 +29,7 @@ def diagnose(access: Access, readable: Sequence[str]) -> Iterator[CheckResult]:
     security, brokers = access.security(), list[Address]()
 
     def log_in() -> str:
-        check_token_endpoint(security)
-        brokers.extend(_brokers(access))
+        brokers.extend(log_in_to(access, timeout_s=_TIMEOUT_S).values())
         return f"{len(brokers)} broker{'s' * (len(brokers) != 1)} at {access.bootstrap}"
 
     yield result_of("Java", lambda: str(find_java().program), "no run can be verified")
@@ -61,18 +54,6 @@ def diagnose(access: Access, readable: Sequence[str]) -> Iterator[CheckResult]:
             name="ACL", ok=False, detail=f"not checked on {brokers[0][0]}:{brokers[0][1]}: {error}",
             cost="a run may lack a right", remedy="as described above",
         )  # fmt: skip
-
-
-def _brokers(access: Access) -> list[Address]:
-    errors: list[KafkaError] = []
-    config: dict[str, Any] = {"log_level": 0, "error_cb": errors.append}
-    client = AdminClient(CLIENT_CONFIG | access.config() | config)
-    with suppress(KafkaException):
-        brokers = client.list_topics(timeout=_TIMEOUT_S).brokers.values()
-        return [(str(broker.host), broker.port) for broker in brokers]
-    client.poll(0)
-    reasons = (each.str() for each in errors if each.code() != KafkaError._ALL_BROKERS_DOWN)
-    raise ClusterBroken(next(reasons, f"No broker at {access.bootstrap} responds."))
 
 
 def _grants(broker: BrokerSocket, readable: Sequence[str]) -> Iterator[tuple[str, dict[str, bool]]]:

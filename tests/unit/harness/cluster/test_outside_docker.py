@@ -58,8 +58,8 @@ class _Admin:
 @pytest.fixture
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> OutsideCluster:
     admin = _Admin("orders")
-    for module in ("outside_cluster", "kafka_cluster"):
-        monkeypatch.setattr(f"harness.cluster.{module}.Admin", lambda *_, **__: admin)
+    monkeypatch.setattr("harness.cluster.kafka_cluster.Admin", lambda *_, **__: admin)
+    monkeypatch.setattr(outside_cluster, "log_in_to", lambda *_, **__: admin.addresses())
     return connect(OUTSIDE, folder=tmp_path, say=lambda _: None)
 
 
