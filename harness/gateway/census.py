@@ -22,6 +22,7 @@ class Census:
         self._apis = Counter[int]()
         self._writes = Counter[int]()
         self._reads: dict[tuple[int, str, int], int] = {}
+        self._topics: dict[str, bool] = {}
         self._values: dict[str, dict[str | int, None]] = {}
         # By group and member id: whether its latest connection is open; None for a static member.
         self._members: dict[tuple[str, str], Callable[[], bool] | None] = {}
@@ -34,6 +35,10 @@ class Census:
             name = topic if isinstance(topic, str) else urlsafe_b64encode(topic).decode()[:-2]
             read = request.api_key, name, index
             _put(self._reads, read, self._reads.get(read, 0) + 1, _MAX_READS)
+        for topic in body.get("Topics") or () if api == "Metadata" else ():
+            if name := topic["Name"]:
+                may_create = body.get("AllowAutoTopicCreation", True) or self._topics.get(name)
+                _put(self._topics, name, bool(may_create), _MAX_READS)
         if api in _OF_MEMBERS and body.get("MemberId"):
             key = body["GroupId"], body["MemberId"]
             # With KIP-848, only a member's first heartbeat must have its instance id.
@@ -50,6 +55,7 @@ class Census:
             "apis": self._apis,
             "writes": self._writes,
             "reads": [(*read, count) for read, count in self._reads.items()],
+            "topics": self._topics,
             "values": {name: list(values) for name, values in self._values.items()},
             "members": [key for key, is_open in self._members.items() if is_open],
             "disconnected": [

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import psutil
 import pytest
@@ -126,8 +127,24 @@ class TestThreeBrokersWithAcls:
         (case,) = report.app["cases"]
         assert case["imitation"]["dropped"] >= case["violations"]["app-missing"] > 0
         log = (tmp_path / "latest/app/instance-0.log").read_text()
-        assert "Topics: invoices, orders, rates" in log
+        assert "Topics: invoices, orders, rates\n" in log.replace(", starts", "")
         assert "Writing to rates: TOPIC_AUTHORIZATION_FAILED" in log
+
+    def test_reference_data_that_is_not_named_is_suggested(self, secured, tmp_path):
+        done = run_on(secured, tmp_path, f"{PRICING} --rates", "--app-ready-within", "15s")
+
+        assert done.returncode == 2, done.stderr
+        assert "It also uses rates, but sees only topics of the run" in done.stderr
+
+    def test_a_wrong_password_is_named(self, secured, tmp_path):
+        wrong = tmp_path / "wrong.properties"
+        wrong.write_text(f"{secured.librdkafka_config.read_text()}sasl.password=mistyped\n")
+        cluster = SimpleNamespace(bootstrap=secured.bootstrap, client_config=wrong)
+
+        done = execute(*command(cluster, tmp_path, BILLING))
+
+        assert done.returncode == 2, done.stderr
+        assert "The login of --client-config was refused" in done.stderr
 
     def test_a_program_that_bypasses_the_gateway_gets_no_input(self, secured, tmp_path):
         done = run_on(secured, tmp_path, f"KAFKA_BOOTSTRAP_SERVERS={secured.bootstrap} {BILLING}")

@@ -80,6 +80,7 @@ class Traffic:
         members: the group and id of each dynamic member that was seen.
         disconnected: those whose connection has closed.
         other_members: the ids of the latest members of share groups and streams groups.
+        topics: those that it has named in Metadata, and whether it lets the broker create each.
     """
 
     profile: AppProfile
@@ -89,6 +90,7 @@ class Traffic:
     members: tuple[tuple[str, str], ...] = ()
     reads: Mapping[tuple[str, str, int], int] = field(default_factory=dict)
     other_members: tuple[str, ...] = ()
+    topics: Mapping[str, bool] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

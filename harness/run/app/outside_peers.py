@@ -41,12 +41,14 @@ class OutsidePeers:
         brokers: returns the run's own brokers, of which there may be more later.
         permitted: what the user has named, and the run's own servers.
         registry: an outside schema registry, which the program may only read.
+        is_prefixed: the peer may be the run's own cluster, reached without the gateway.
     """
 
     peers: Callable[[], Iterable[Address]]
     brokers: Callable[[], Iterable[Address]]
     permitted: Iterable[Address] = ()
     registry: Address | None = None
+    is_prefixed: bool = False
     _harmless: set[Address] = field(default_factory=set)
 
     def check(self) -> None:
@@ -64,6 +66,13 @@ class OutsidePeers:
             else:
                 self._harmless.add((host, port))
                 continue
+            if self.is_prefixed and variable == "KAFKA_BOOTSTRAP_SERVERS":
+                raise UsageError(
+                    f"The program was stopped, because it has connected to {host}:{port} without "
+                    "the gateway, so it may already have written to real topics. Let all of its "
+                    f"clients use {variable}. Only if it is meant to use that Kafka's real "
+                    f"topics, give --app-may-reach {host}:{port}."
+                )
             raise UsageError(
                 f"The program was stopped, because it has connected to {what} at {host}:{port}, "
                 f"where it may already have written. Let all of its clients use {variable}, or "

@@ -53,6 +53,16 @@ def observations(
         )
 
 
+def hidden_topics(spec: AppSpec, named: Iterable[str]) -> Iterator[str]:
+    """Name the topics in which the program may expect the data of the real cluster."""
+    given = {*spec.inputs, *spec.side_inputs, *spec.outputs, *spec.readable_topics}
+    if names := sorted(name for name in named if name not in given and not name.startswith("__")):
+        yield (
+            f"It also uses {_printable(', '.join(names).encode())}, but sees only topics of the "
+            "run, which start empty. Name the real ones that it reads in --app-may-read."
+        )
+
+
 def not_connected(others: Iterable[Address], waited_s: float, *, has_exited: bool) -> list[str]:
     """Return the start of the message for a program that ignores the run's brokers."""
     peers = ", ".join(f"{host}:{port}" for host, port in sorted(others)[:_PEERS])

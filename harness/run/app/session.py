@@ -34,6 +34,7 @@ from harness.run.app.instances import InstanceSet
 from harness.run.app.ledger import Ledger
 from harness.run.app.matching import Matching
 from harness.run.app.members import SILENT_S, MemberWatch
+from harness.run.app.named_topics import NamedTopics
 from harness.run.app.other_topics import OtherTopics
 from harness.run.app.outside_peers import OutsidePeers
 from harness.run.app.own_clients import OwnClients
@@ -92,6 +93,7 @@ class AppSession:
         self.outside_peers = OutsidePeers(
             peers=runtime.peers, brokers=lambda: brokers().values(),
             permitted=[*around.own_servers(), *setup.may_reach], registry=around.read_only_registry,
+            is_prefixed=context.cluster.spec.is_prefixed,
         )  # fmt: skip
         name = "watch of the program's connections"
         self.peer_watch = Watcher(name, self._check_peers, every_s=_PEERS_S)
@@ -138,6 +140,9 @@ class AppSession:
             Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),
             Watcher("watch of the run's own clients", self.clients.replace_stopped, every_s=1.0),
         ]
+        if context.cluster.spec.is_prefixed:
+            create = NamedTopics(Admin(access), self.traffic, len(context.cluster.brokers))
+            self.watchers += [Watcher("creation of topics", create.create_missing, every_s=0.5)]
 
     def _choose_matching(self) -> Matching:
         if not isinstance(self.ledger, ProgressLedger):

@@ -264,6 +264,8 @@ class Startup:
         seen = [*readiness.observations(spec, app.ledger, app.commits, exits, requests)]
         seen += [text for each in app.clients.observers if (text := each.counts.get("problem"))]
         seen += entrance.gateway.warnings() if (entrance := self.context.cluster.entrance) else []
+        if self.context.cluster.spec.is_prefixed:
+            seen += readiness.hidden_topics(spec, app.traffic().topics)
         app.instances.close()
         logs = [log_file(self.context.run_dir.path / "app", 0)]
         logs += [p.log_file for p in app.clients.producers if spec.input == FEED or p.failure()]

@@ -123,4 +123,5 @@ def traffic_of(census: Mapping[str, Any]) -> Traffic:
         disconnected=tuple((group, member) for group, member in census["disconnected"]),
         members=tuple((group, member) for group, member in census.get("members", ())),
         other_members=tuple(values("other_member")),
+        topics=census.get("topics", {}),
     )

@@ -1,4 +1,7 @@
-"""Copies orders to invoices. With --rates, it first reads reference data, and tries to write it."""
+"""Copies orders to invoices, once it has written to a topic that the run does not know.
+
+With --rates, it first reads reference data, and tries to write it.
+"""
 
 import logging
 import os
@@ -21,6 +24,7 @@ consumer = Consumer(
 )  # fmt: skip
 
 if "--rates" in sys.argv:
+    consumer.list_topics("rates", timeout=30)
     topics = consumer.list_topics(timeout=30).topics
     log.warning("Topics: %s", ", ".join(sorted(t for t in topics if not t.startswith("__"))))
     consumer.assign([TopicPartition("rates", number, 0) for number in topics["rates"].partitions])
@@ -34,6 +38,8 @@ if "--rates" in sys.argv:
     )
     producer.flush()
 
+producer.produce("starts", b"", on_delivery=lambda e, _: e and sys.exit(str(e)))
+producer.flush()
 consumer.subscribe(["orders"])
 while True:
     orders = [order for order in consumer.consume(100, timeout=0.5) if not order.error()]
