@@ -53,9 +53,11 @@ class Aliases:
         rule: journals the requests that reach the wrong alias.
         replicas: the real number for each partition that a client has learnt of.
         ends: the end offset of each partition that a client has written to.
+        brokers: the real number.
     """
 
     stride: int
+    brokers: int
     down: Collection[int] = ()
     fenced: Collection[int] = ()
     away: Collection[int] = ()
@@ -143,6 +145,10 @@ class Aliases:
             # A broker has one share session for each member.
             first = (_BASE64.find(member[0]) + route[1]) % len(_BASE64)
             body["MemberId"] = _BASE64[first] + member[1:]
+        for topic in body["Topics"] if api == "CreateTopics" else ():
+            # A program may ask for as many replicas as it sees brokers.
+            if topic["ReplicationFactor"] <= self.brokers * len(ALIASES):
+                topic["ReplicationFactor"] = min(topic["ReplicationFactor"], self.brokers)
         for resource in body["Resources"] if api == "DescribeConfigs" else ():
             if resource["ResourceType"] == _BROKER_RESOURCE and resource["ResourceName"].isdigit():
                 resource["ResourceName"] = str(int(resource["ResourceName"]) % self.stride)

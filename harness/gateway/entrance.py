@@ -39,7 +39,7 @@ class Entrance(Proxy):
     ) -> None:
         # Room for the ids of brokers that join later.
         stride = max(_LEAST_STRIDE, 10 ** (len(str(max(brokers))) + 1))
-        self._aliases = Aliases(stride=stride) if has_aliases else None
+        self._aliases = Aliases(stride=stride, brokers=len(brokers)) if has_aliases else None
         self._view = View(
             codec=codec, brokers=dict(brokers), listener=self._listener, names=names,
             aliases=self._aliases,

@@ -66,6 +66,18 @@ async def read(client, *place):
     return only_partition(await client.call("Fetch", 12, **fetched(*place)))
 
 
+def test_a_new_topic_gets_only_as_many_replicas_as_there_are_real_brokers():
+    async def test(bench, clients):
+        topics = [{"Name": f"t{n}", "ReplicationFactor": n} for n in (-1, 1, 3, 4)]
+
+        await clients[0].call("CreateTopics", 5, Topics=topics)
+
+        sent = bench.broker.requests[-1].body["Topics"]
+        assert [topic["ReplicationFactor"] for topic in sent] == [-1, 1, 1, 4]
+
+    run_aliased(test)
+
+
 def test_one_broker_appears_as_three_that_each_serve_their_own_roles():
     async def test(bench, clients):
         brokers = (await clients[0].call("Metadata", 12))["Brokers"]
