@@ -56,6 +56,8 @@ def check_app(scenario: Scenario) -> None:
                 f"{describe(step.fault)['name']} cannot hit {describe(step.target)['name']}: the "
                 "target app goes with the faults on the program, and with no others."
             )
+    if scenario.cluster.port and not (app or scenario.cluster.is_ours):
+        raise UsageError("--port needs a built-in cluster, or a program that connects there.")
     if app and app.readable_topics and scenario.cluster.backend.owns_cluster:
         raise UsageError(
             "--app-may-read needs --bootstrap or --kubernetes. On a new cluster, write reference "

@@ -17,7 +17,7 @@ from harness.security.client_properties import read_client_properties
 
 _FIXED_BY_USER_CLUSTER = (
     "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
-    "sasl", "racks", "log_dirs", "disk_mib", "port",
+    "sasl", "racks", "log_dirs", "disk_mib",
 )  # fmt: skip
 _UNKNOWN = "unknown"
 
@@ -47,7 +47,7 @@ def choose_cluster(
     if compose is not None and bootstrap is not None:
         raise UsageError("--compose and --bootstrap both choose the cluster: leave one out.")
     # The Kafka version can be detected only in a container, so --bootstrap accepts --kafka.
-    fixed = _FIXED_BY_USER_CLUSTER if compose is None else ("kafka", *_FIXED_BY_USER_CLUSTER)
+    fixed = (*(() if compose is None else ("kafka", "port")), *_FIXED_BY_USER_CLUSTER)
     if conflicts := _given_flags(fixed, changes):
         flag = "--bootstrap" if compose is None else "--compose"
         hint = " For a program, --brokers 3 replaces the file's Kafka." if compose else ""

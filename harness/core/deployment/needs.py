@@ -28,9 +28,9 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
         cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
     if app and not cluster.backend.owns_cluster:
         cluster = replace(cluster, is_prefixed=True, readable_topics=app.readable_topics)
+    cluster = cluster.behind_gateway() if app and app.command else cluster
     if not cluster.is_ours:
         return cluster
-    cluster = cluster.behind_gateway() if app and app.command else cluster
     cluster = cluster_for_workload(cluster, scenario.workload)
     for fault in scheduled_faults(scenario.schedule):
         if adapt := fault_hooks(fault).adapt_cluster:

@@ -306,8 +306,8 @@ class ClusterSpec:
             raise UsageError("--compose-egress needs --compose.")
         if not 0 <= self.spare_brokers <= (MAX_BROKERS if self.is_ours else 0):
             raise UsageError(f"Spare brokers: choose 0 to {MAX_BROKERS}, in a built-in cluster.")
-        if self.port and not self.is_ours:
-            raise UsageError("--port needs a built-in cluster.")
+        if self.port and self.compose:
+            raise UsageError("--port cannot change the ports of a Compose file.")
         if self.port and not 0 < self.port <= (last := 2**16 - self.brokers - self.spare_brokers):
             raise UsageError(f"--port {self.port}: choose 1 to {last}.")
         if self.racks and not self.is_ours:

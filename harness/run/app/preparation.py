@@ -45,10 +45,12 @@ def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunC
     log.drain()
     if (status := command.process.returncode) and not context.stop.is_set():
         problem = f"exited with {status}" if has_ended else f"did not end within {_SETUP_S:g} s"
-        message = (
-            f"--app-setup {problem}, so the program was not started. It runs once the conditions "
-            "in depends_on are met, so a database needs service_healthy there."
-        )
+        message = f"--app-setup {problem}, so the program was not started."
+        if context.cluster.spec.compose:
+            message += (
+                " It runs once the conditions in depends_on are met, so a database needs "
+                "service_healthy there."
+            )
         raise UsageError("\n".join([message, *log_tail(file)]))
 
 

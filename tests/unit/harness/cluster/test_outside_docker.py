@@ -12,6 +12,7 @@ from harness.cluster.outside_cluster import OutsideCluster, connect
 from harness.cluster.pool import ClusterPool
 from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker, TopicSpec
+from harness.core.deployment.needs import cluster_to_start
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.view import PartitionState
@@ -113,6 +114,15 @@ def test_a_run_on_it_can_be_repeated(tmp_path: Path) -> None:
     assert (again, seed) == (scenario, 7)
     assert scenario.cluster.bootstrap == BOOTSTRAP
     assert not plan(scenario, 7)
+
+
+def test_the_gateway_takes_a_fixed_port_for_a_program_only():
+    flags = {"bootstrap": BOOTSTRAP, "port": 9092}
+    program = {"app": "true", "app_input": "in", "app_output": "out"}
+
+    assert cluster_to_start(scenario_of(flags | program)).gateway_port == 9092
+    with pytest.raises(UsageError, match="--port needs a built-in cluster, or a program"):
+        scenario_of(flags | {"scenario": "undisturbed"})
 
 
 def test_a_programs_topics_fit_the_brokers_and_reading_its_run_connects_nowhere(
