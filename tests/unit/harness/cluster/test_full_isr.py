@@ -4,12 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cluster.outside_cluster import connect
+from harness.cluster.outside_cluster import OutsideCluster
 from harness.cluster.protocol.admin import Admin
 from harness.core.changes import Change
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.view import PartitionState
+from harness.security.access import Access
 
 
 def view(*isr, topic="orders"):
@@ -29,7 +30,7 @@ def cluster_with(tmp_path, monkeypatch):
 
     def create(views):
         spec = ClusterSpec(kafka="unknown", bootstrap="127.0.0.1:1")
-        cluster = connect(spec, folder=tmp_path, say=lambda _: None)
+        cluster = OutsideCluster(spec, tmp_path, Access(spec.bootstrap), responses["addresses"])
         cluster._created_topics["orders"] = TopicSpec(
             name="orders", partitions=1, replication_factor=2
         )
