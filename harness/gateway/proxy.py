@@ -17,6 +17,8 @@ log = logging.getLogger(__name__)
 Reply = dict[str, Any]
 
 _BACKLOG = 1024
+_BUFFER_BYTES = 100 * 1024
+"""A broker's default. With more, a producer would not feel a busy broker, and would batch less."""
 _ACCEPT_RETRY_S = 0.1
 _CONNECT_S = 30.0
 _RESET_POLL_S = 0.1
@@ -121,6 +123,7 @@ class Proxy(ABC):
         loop = asyncio.get_running_loop()
         try:
             tune(sender)
+            sender.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
             await asyncio.wait_for(self._connect(connection, sender), _CONNECT_S)
         except OSError as error:
             if isinstance(error, ssl.SSLCertVerificationError):
@@ -141,3 +144,4 @@ class Proxy(ABC):
 def tune(tcp: socket.socket) -> None:
     tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     tcp.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    tcp.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _BUFFER_BYTES)
