@@ -26,7 +26,7 @@ _FORMATS = {
     "bool": "?", "int8": "b", "int16": "h", "uint16": "H", "int32": "i", "uint32": "I",
     "int64": "q", "float64": "d", "uuid": "16s",
 }  # fmt: skip
-_REQUEST_HEADER = struct.Struct(">hhih")
+REQUEST_HEADER = struct.Struct(">hhih")
 """API key, version, correlation id, and the length of the client id."""
 
 
@@ -43,10 +43,10 @@ class Codec:
 
     def decode_request(self, frame: Buffer) -> Message:
         try:
-            api_key, version, _, id_bytes = _REQUEST_HEADER.unpack_from(frame)
+            api_key, version, _, id_bytes = REQUEST_HEADER.unpack_from(frame)
         except struct.error as error:
             raise Undecodable("The frame is shorter than a request's header.") from error
-        start = _REQUEST_HEADER.size + max(0, id_bytes)
+        start = REQUEST_HEADER.size + max(0, id_bytes)
         return self._decode((api_key, version, "request"), frame, start)
 
     def decode_response(self, api_key: int, version: int, frame: Buffer) -> Message:
@@ -57,7 +57,7 @@ class Codec:
     ) -> bytes:
         name = (client_id or "").encode(errors="surrogateescape")
         length = -1 if client_id is None else len(name)
-        header = _REQUEST_HEADER.pack(api_key, version, correlation_id, length) + name
+        header = REQUEST_HEADER.pack(api_key, version, correlation_id, length) + name
         return self._encode((api_key, version, "request"), header, body)
 
     def encode_response(
@@ -131,27 +131,27 @@ def _fixed(code: str) -> tuple[_Read, _Write]:
     )
 
 
-def _read_varint(frame: memoryview, at: int) -> tuple[int, int]:
+def read_varint(frame: Buffer, at: int) -> tuple[int, int]:
     value = shift = 0
     while frame[at] & 0x80:
         value, shift, at = value | (frame[at] & 0x7F) << shift, shift + 7, at + 1
     return value | frame[at] << shift, at + 1
 
 
-def _varint(value: int) -> bytes:
-    return bytes([value]) if value < 0x80 else bytes([value & 0x7F | 0x80]) + _varint(value >> 7)
+def varint(value: int) -> bytes:
+    return bytes([value]) if value < 0x80 else bytes([value & 0x7F | 0x80]) + varint(value >> 7)
 
 
 def _length(field: Field, code: str) -> tuple[_Read, _Write]:
     """A length of -1 is null. A flexible version stores it plus one, as a varint (KIP-482)."""
 
     def read(frame: memoryview, at: int) -> tuple[int, int]:
-        value, at = _read_varint(frame, at)
+        value, at = read_varint(frame, at)
         return value - 1, at
 
     if not field.is_flexible:
         return _fixed(code)
-    return read, lambda value, parts: parts.append(_varint(value + 1))
+    return read, lambda value, parts: parts.append(varint(value + 1))
 
 
 def _sized(field: Field) -> tuple[_Read, _Write]:
@@ -203,10 +203,7 @@ def _nullable(read_value: _Read, write_value: _Write) -> tuple[_Read, _Write]:
         if value is not None:
             write_value(value, parts)
 
-    return (
-        lambda frame, at: (None, at + 1) if frame[at] & 0x80 else read_value(frame, at + 1),
-        write,
-    )
+    return read, write
 
 
 def _structure(structure: Field) -> tuple[_Read, _Write]:
@@ -226,12 +223,12 @@ def _structure(structure: Field) -> tuple[_Read, _Write]:
             write_field(message.get(name, default), parts)
         if structure.is_flexible:
             present = sorted(tag for tag, (name, _, _) in tagged.items() if name in message)
-            parts.append(_varint(len(present)))
+            parts.append(varint(len(present)))
             for tag in present:
                 name, _, write_field = tagged[tag]
                 own: list[Buffer] = []
                 write_field(message[name], own)
-                parts += _varint(tag), _varint(sum(map(len, own))), *own
+                parts += varint(tag), varint(sum(map(len, own))), *own
 
     return read, write
 
@@ -239,10 +236,10 @@ def _structure(structure: Field) -> tuple[_Read, _Write]:
 def _read_tags(
     known: dict[int, tuple[str, _Read, _Write]], message: Message, frame: memoryview, at: int
 ) -> int:
-    count, at = _read_varint(frame, at)
+    count, at = read_varint(frame, at)
     for _ in range(count):
-        tag, at = _read_varint(frame, at)
-        size, at = _read_varint(frame, at)
+        tag, at = read_varint(frame, at)
+        size, at = read_varint(frame, at)
         if tag in known:
             name, read, _ = known[tag]
             message[name], _ = read(frame, at)

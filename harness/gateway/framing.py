@@ -1,18 +1,15 @@
 """Finds Kafka's size-prefixed frames in a byte stream, and the requests among them."""
 
-import struct
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from harness.gateway.codec import API_VERSIONS, Buffer, Codec, Message, Undecodable
+from harness.gateway.codec import API_VERSIONS, REQUEST_HEADER, Buffer, Codec, Message, Undecodable
 
 SIZE_BYTES = 4
 _MAX_FRAME_BYTES = 1 << 28
 """A TLS record starts with a byte from 20 to 23, which as a size prefix is above this."""
-_HEADER = struct.Struct(">hhih")
-"""API key, API version, correlation id, length of the client id."""
 _MAX_API_KEY = 127
 _MAX_API_VERSION = 63
 
@@ -94,11 +91,12 @@ Change = tuple[Request, Restore]
 
 def parse_request(frame: Buffer, codec: Codec) -> Request | None:
     """Return None for a frame that has no request's header."""
-    if len(frame) < _HEADER.size:
+    if len(frame) < REQUEST_HEADER.size:
         return None
-    api_key, version, correlation_id, id_bytes = _HEADER.unpack_from(frame)
-    fits = -1 <= id_bytes <= len(frame) - _HEADER.size
+    api_key, version, correlation_id, id_bytes = REQUEST_HEADER.unpack_from(frame)
+    fits = -1 <= id_bytes <= len(frame) - REQUEST_HEADER.size
     if not (fits and 0 <= api_key <= _MAX_API_KEY and 0 <= version <= _MAX_API_VERSION):
         return None
-    client_id = str(frame[_HEADER.size : _HEADER.size + max(0, id_bytes)], "utf-8", "replace")
+    start = REQUEST_HEADER.size
+    client_id = str(frame[start : start + max(0, id_bytes)], "utf-8", "replace")
     return Request(api_key, version, correlation_id, client_id, frame, codec)

@@ -14,6 +14,7 @@ from harness.cluster.protocol.kafka_python_classes import (
     DefaultRecordBatch,
     DefaultRecordBatchBuilder,
 )
+from harness.gateway.codec import read_varint, varint
 from harness.journals.replicas import METADATA_SNAPSHOT
 
 _HEAD = struct.Struct(">qii")
@@ -44,7 +45,7 @@ def write_own_transactions(source: Path, target: Path, topics: Collection[str]) 
     marks = [
         size + name
         for name in names
-        for size in (struct.pack(">h", len(name)), _compact_size(name))
+        for size in (struct.pack(">h", len(name)), varint(len(name) + 1))
     ]
     files = sorted(source.glob("*/transactions*/*/*.log"))
     own = {
@@ -118,15 +119,9 @@ def _topic_in(value: bytes) -> tuple[str, bytes] | None:
 
 def _text_in(body: bytes) -> tuple[str, bytes]:
     """Return the name of a topic that a record begins with, and the rest."""
-    # The length plus one is a varint, of two bytes at most: a name has up to 249 characters.
-    size, start = (body[0], 1) if body[0] < 0x80 else (body[0] & 0x7F | body[1] << 7, 2)
+    size, start = read_varint(body, 0)
     end = start + max(0, size - 1)
     return body[start:end].decode(errors="replace"), body[end:]
-
-
-def _compact_size(name: bytes) -> bytes:
-    size = len(name) + 1
-    return bytes([size] if size < 0x80 else [size & 0x7F | 0x80, size >> 7])
 
 
 def _batches(content: bytes) -> Iterator[bytes]:
