@@ -88,6 +88,7 @@ class AppFailover:
         return [self._hit(entry) for entry in _journal(cluster).get("hits", ())]
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
+        del victims
         occurs(
             lambda: _journal(cluster).get("is_elected", True), timeout_s=_ELECTION_S,
             what="the imitated election",
@@ -96,7 +97,7 @@ class AppFailover:
             rule.disarm()
         if not (journal := _journal(cluster)):
             return Evidence("heal", observed=False)
-        details = hit_details(self.hits(cluster, victims), journal["hit_count"])
+        details = hit_details(map(self._hit, journal["hits"]), journal["hit_count"])
         if self.how == "deposed":
             details |= {"is_deposed": journal["is_elected"], "has_written": journal["writes"] > 0}
             details |= {key: journal[key] for key in (DROPPED, "unreplicated") if journal.get(key)}

@@ -48,15 +48,14 @@ class AppReset:
             connected = {
                 (node, alias) for node, alias, *_ in entrance.ask("connections")["connections"]
             }
-            for node, alias in sorted(
-                connected, key=lambda each: (app.tally[f"reset {each}"], each)
-            )[:1]:
-                app.tally[f"reset {node, alias}"] += 1
-                rule = GatewayRule(entrance)
-                rule.arm({"effect": "reset", "alias": alias}, [Broker(node, "")])
-                rule.disarm()
-                return int((rule.journal() or {})["hit_count"])
-            return 0
+            if not connected:
+                return 0
+            node, alias = min(connected, key=lambda each: (app.tally[f"reset {each}"], each))
+            app.tally[f"reset {node, alias}"] += 1
+            rule = GatewayRule(entrance)
+            rule.arm({"effect": "reset", "alias": alias}, [Broker(node, "")])
+            rule.disarm()
+            return int((rule.journal() or {})["hit_count"])
 
         with suppress(WaitTimeout):
             count = wait_until(
