@@ -18,6 +18,7 @@ from faults.partition import Partition as Isolation
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import AllBrokers
+from faults.support.request_proxy import hides_requests
 from harness.core.cluster import Broker, Cluster
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
@@ -63,7 +64,8 @@ class Burst(Operation):
 
     Limits: Kafka 2.4 or later, and a replication factor of at least 2. Coordinators move only in a
     built-in cluster. Its faults begin only while no other fault is active and the ISRs are full.
-    With `acks=1`, the moves lose records, which the contract permits.
+    If clients use TLS and not the gateway, silent handshakes replace the dropped and delayed
+    responses. With `acks=1`, the moves lose records, which the contract permits.
 
     Attributes:
         rounds_per_s: the most rounds of moves per second.
@@ -166,10 +168,12 @@ class _Burst:
         every = random.randint(*_HIT_EVERY)
         resets = (ConnectionReset(every_ms=random.randint(*_RESET_EVERY_MS)) for _ in range(2))
         turns: list[Fault | None] = [None, HandshakeFailure(), *resets]
-        turns += [
-            ResponseDrop(every=every),
-            ResponseDelay(every=every, ms=random.randint(*_DELAYS_MS)),
-        ]
+        cluster = self._run.cluster
+        if hides_requests(cluster.spec) and not cluster.entrance:
+            turns.append(HandshakeFailure(how="silence"))
+        else:
+            delay = ResponseDelay(every=every, ms=random.randint(*_DELAYS_MS))
+            turns += [ResponseDrop(every=every), delay]
         random.shuffle(turns)
         return turns
 

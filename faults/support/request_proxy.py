@@ -167,7 +167,7 @@ class ProxyFault(ABC):
     ) -> tuple[list[Broker], dict[int, bool]]:
         """Return the nodes with the listener, and whether each redirects it."""
         spec, listener = getattr(cluster, "spec", None), self._listener(cluster)
-        is_hidden = spec and listener == "client" and has_client_tls(spec) and not spec.app_service
+        is_hidden = spec and listener == "client" and hides_requests(spec)
         if spec and (not spec.backend.reaches_nodes or (is_hidden and self._reads_requests())):
             raise NotInjected(
                 "The clients do not use the gateway: call cluster.open_entrance() before they read "
@@ -225,6 +225,11 @@ class ProxyFault(ABC):
             | {"effect": self.rule_settings()["effect"]}
             | ({"api": api} if api else {}),
         )
+
+
+def hides_requests(cluster: ClusterSpec) -> bool:
+    """Return whether only the gateway can read the clients' requests."""
+    return has_client_tls(cluster) and not cluster.app_service
 
 
 def check_listener(listener: str | None) -> None:

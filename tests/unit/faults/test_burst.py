@@ -78,6 +78,17 @@ def test_a_burst_moves_leaders_and_the_coordinators_in_use_and_has_every_fault(c
     assert all(sorted(state.replicas) == [1, 2, 3] for state in cluster.operations.states.values())
 
 
+@pytest.mark.parametrize("has_gateway", [True, False])
+def test_with_tls_a_burst_hits_responses_only_through_the_gateway(cluster, has_gateway):
+    cluster.cluster.spec = replace(cluster.spec, security="ssl")
+    cluster.cluster.entrance = object() if has_gateway else None
+
+    evidence, injected = burst(cluster)
+
+    assert evidence.observed
+    assert any(name.startswith("response_") for name, _ in injected) == has_gateway
+
+
 def test_a_burst_leaves_the_coordinators_of_a_users_cluster_alone(cluster):
     cluster.cluster.spec = replace(cluster.spec, compose="kafka.yaml", features=())
 
