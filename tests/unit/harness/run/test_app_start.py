@@ -1,15 +1,19 @@
 """When a program is ready for its first input, and whether it uses another partitioner."""
 
+import threading
 import time
 from types import SimpleNamespace
+from unittest.mock import MagicMock
 
 import pytest
 
 from harness.app_records.placement import HASHES, partition_of
 from harness.core.app.model import AppSpec
 from harness.core.app.traffic import AppProfile, Traffic
+from harness.core.errors import UsageError
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.partitioning import other_partitioners
+from harness.run.app.startup import Startup
 
 KEYS = [b"customer-%d" % n for n in range(20)]
 
@@ -54,6 +58,16 @@ BOTH = [(2, "Fetch", 0), (2, "Fetch", 1)]
 )
 def test_no_input_is_sent_until_the_program_reads(monkeypatch, requests, settings, expected_s):
     assert ready_after_s(monkeypatch, requests, **settings) == expected_s
+
+
+def test_a_fed_service_whose_requests_cannot_be_read_is_refused_after_the_baseline(monkeypatch):
+    monkeypatch.setattr(Startup, "_observe", lambda _: None)
+    app = MagicMock(**{"around.runtime.last_output.return_value": b""})
+    app.traffic.return_value = Traffic(profile=AppProfile())
+    context = SimpleNamespace(stop=threading.Event())
+
+    with pytest.raises(UsageError, match="listener without TLS"):
+        Startup(app=app, setup=None, context=context, clients=()).baseline(is_hit=False)
 
 
 @pytest.mark.parametrize("partitioner", HASHES)
