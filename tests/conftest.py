@@ -88,6 +88,8 @@ def instant_time(monkeypatch: pytest.MonkeyPatch) -> list[float]:
         if not self.is_set():
             # A timeout below the clock's precision would never expire.
             clock[0] += max(timeout, 1e-6)
+            # A thread that waits must not keep the interpreter from the one that it waits for.
+            time.sleep(0)  # noqa: TID251 (no time passes)
         return self.is_set()
 
     monkeypatch.setattr(threading.Event, "wait", wait)
