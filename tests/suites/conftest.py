@@ -3,6 +3,7 @@
 import logging
 import os
 import subprocess
+import zlib
 from pathlib import Path
 
 import pytest
@@ -50,7 +51,9 @@ def foreign_image() -> str:
 def build_foreign_image(kafka: str) -> str:
     """Build such an image of a version of Kafka, and return its name."""
     ensure_broker_image(kafka, say=print)
-    name = f"{FOREIGN_IMAGE}-{kafka}"
+    # Other engines keep their copy of an image for as long as its name is the same.
+    sources = b"".join(path.read_bytes() for path in sorted((HERE / "plain_broker").iterdir()))
+    name = f"{FOREIGN_IMAGE}-{kafka}-{zlib.crc32(sources):08x}"
     subprocess.run(
         ["docker", "build", "--tag", name, "--label", "kafka-chaos=1",
          "--build-arg", f"BASE={broker_image(kafka)}", str(HERE / "plain_broker")],
