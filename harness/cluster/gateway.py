@@ -13,7 +13,7 @@ from harness.core.errors import ClusterBroken
 from harness.processes.child import ChildFailed, ChildProcess
 from harness.provision.message_definitions import definitions_file
 from harness.security.access import Access
-from harness.security.client_files import write_client_files
+from harness.security.client_files import write_client_files, write_tls_files
 
 _LOOPBACK = "127.0.0.1"
 _START_S, _REPLY_S = 120.0, 60.0
@@ -62,16 +62,23 @@ class Gateway:
         *,
         is_restricted: bool = False,
         has_aliases: bool = False,
+        adds_tls: bool = False,
         first_port: int = 0,
     ) -> "GatewayEntrance":
-        """With `is_restricted`, its clients can reach nothing of the cluster beyond the `names`."""
+        """With `is_restricted`, its clients can reach nothing of the cluster beyond the `names`.
+
+        With `adds_tls`, they use TLS although the brokers do not.
+        """
         arguments = {
             "names": names and {**asdict(names), "is_restricted": is_restricted},
-            "has_aliases": has_aliases, "first_port": first_port,
+            "has_aliases": has_aliases, "adds_tls": adds_tls, "first_port": first_port,
         }  # fmt: skip
         reply = self.ask(["open", None, arguments])
         bootstrap = ",".join(f"{_LOOPBACK}:{port}" for *_, port in reply["listeners"])
-        return GatewayEntrance(self, reply["entrance"], Access(bootstrap, self._properties))
+        number, properties = reply["entrance"], self._properties
+        if adds_tls:
+            properties = write_tls_files(reply["authority"], self._folder / str(number))
+        return GatewayEntrance(self, number, Access(bootstrap, properties))
 
     def ask(self, request: object, *, timeout_s: float = _REPLY_S) -> Mapping[str, Any]:
         try:

@@ -12,7 +12,7 @@ import socket
 import ssl
 import sys
 from collections.abc import Awaitable, Callable
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -52,13 +52,21 @@ class _Server:
         except (OSError, ValueError) as error:
             return {"error": str(error)}
 
-    def _open(self, *, names: dict[str, Any] | None, has_aliases: bool, first_port: int) -> Reply:
+    @cached_property
+    def _added_tls(self) -> tuple[ssl.SSLContext, str]:
+        return serving_context({})
+
+    def _open(
+        self, *, names: dict[str, Any] | None, has_aliases: bool, adds_tls: bool, first_port: int
+    ) -> Reply:
+        context, authority = self._added_tls if adds_tls else (self._to_clients, self.authority)
         entrance = Entrance(
-            self._codec, self._brokers, self._dial, self._to_clients,
+            self._codec, self._brokers, self._dial, context,
             names=Names(**names) if names else None, has_aliases=has_aliases,
         )  # fmt: skip
         self._entrances.append(entrance)
-        return {"entrance": len(self._entrances) - 1, **entrance.listen(first_port)}
+        number = len(self._entrances) - 1
+        return {"entrance": number, "authority": authority, **entrance.listen(first_port)}
 
     async def _dial(self, end: End, node: int, address: Address) -> None:
         connect = partial(

@@ -33,7 +33,7 @@ _TO_COORDINATOR = {
     ),
 }  # fmt: skip
 _READS = ("Fetch", "ListOffsets", "OffsetForLeaderEpoch", "ShareFetch")
-_NOT_LEADER, _NOT_COORDINATOR = 6, 16
+_LEADERLESS, _NOT_LEADER, _NOT_COORDINATOR = 5, 6, 16
 _BROKER_RESOURCE = 4
 _BASE64 = f"{string.ascii_letters}{string.digits}-_"
 _NO_LEADER = {"LeaderId": -1, "LeaderEpoch": -1}
@@ -50,6 +50,7 @@ class Aliases:
         shifts: by how many aliases each role has moved besides.
         epoch: what is added to the real leader epochs. It rises with every move.
         deposed: the partitions that an isolated alias still believes to lead, with that alias.
+        offline: the number of the partition that has no leader, in each topic of the clients.
         rule: journals the requests that reach the wrong alias.
         replicas: the real number for each partition that a client has learnt of.
         ends: the end offset of each partition that a client has written to.
@@ -64,10 +65,17 @@ class Aliases:
     shifts: Counter[Role] = field(default_factory=Counter)
     epoch: int = 0
     deposed: dict[Role, int] = field(default_factory=dict)
+    offline: int | None = None
     rule: Rule | None = None
     replicas: dict[Role, int] = field(default_factory=dict)
     ends: dict[Role, int] = field(default_factory=dict)
     _topics: dict[Topic, str] = field(default_factory=dict)
+
+    def leads(self, route: Route, role: Role) -> bool:
+        return self.owner(role) == route[1] and not self._is_offline(role)
+
+    def _is_offline(self, role: Role) -> bool:
+        return role[1] == self.offline and not role[0].startswith("__")
 
     def owner(self, role: Role) -> int:
         first = role[1] + self.shifts[role]
@@ -111,7 +119,7 @@ class Aliases:
         is_weak = request.body["Acks"] != -1
         if self.rule is None or self.deposed.get(role) != route[1]:
             # With acks=0, a refusal would be a loss that no journal has.
-            is_taken = self.owner(role) == route[1] or request.body["Acks"] == 0
+            is_taken = self.leads(route, role) or request.body["Acks"] == 0
             return {} if is_taken else {"ErrorCode": _NOT_LEADER}
         facts = self.rule.facts
         if is_weak and self.replicas.get(role, 1) == 1:
@@ -190,6 +198,10 @@ class Aliases:
                 partition["LeaderId"] += self.stride * self.owner(role)
                 partition["ReplicaNodes"] = [leader + self.stride * alias for alias in ALIASES]
                 partition["IsrNodes"] = [leader + offset for offset in listed]
+            if self._is_offline(role):
+                partition.update(ErrorCode=_LEADERLESS, LeaderId=-1, IsrNodes=[])
+                if self.rule:
+                    self.rule.facts["is_shown_offline"] = True
 
     def _from_leader(self, request: Request, body: Message, route: Route) -> None:
         """A read is performed in any case, so that the broker's fetch session stays intact."""
@@ -201,7 +213,7 @@ class Aliases:
             role = self._role(topic, index)
             if is_write and not partition["ErrorCode"]:
                 self.ends[role] = partition["BaseOffset"] + Batch.of(sent[topic, index]).records
-            elif request.api in _READS and self.owner(role) != route[1]:
+            elif request.api in _READS and not self.leads(route, role):
                 refusal.fail(partition, _NOT_LEADER)
                 self.note(route, request.client_id, request)
             if request.api.startswith("Share"):

@@ -151,9 +151,14 @@ class Connection:
         else:
             self._is_blocked, self._silenced = True, (rule, hit)
             rule.unanswered += 1
+            if rule.settings.resets_silent:
+                rule.pending[self] = self.reset
 
     def _on_request(self, request: Request) -> None:
         self._identify(request.client_id, request.api_key)
+        for rule in list(self._shared.rules.values()):
+            if rule.before_request and not self._is_blocked:
+                rule.before_request(self.route, request)
         if self._is_blocked:
             return
         rules = [
@@ -353,7 +358,7 @@ class Connection:
             self._timer.cancel()
 
     def _end_silence(self, rule: Rule, hit: Hit) -> None:
-        """Only the sender ends a silent connection."""
+        """The broker cannot end a silent connection."""
         if not self.is_open() and "abandoned_ns" not in hit:
             hit["abandoned_ns"] = time.monotonic_ns()
             rule.unanswered -= 1

@@ -3,17 +3,19 @@
 import socket
 import ssl
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence, Set
 from typing import Any
+from uuid import uuid4
 
 from harness.gateway.aliases import ALIASES, Aliases
+from harness.gateway.chain import Chain
 from harness.gateway.codec import Codec
 from harness.gateway.connection import Connection, Shared
 from harness.gateway.ends import End
 from harness.gateway.failovers import Failover
 from harness.gateway.names import Names
 from harness.gateway.proxy import Proxy, Reply
-from harness.gateway.rules import Route
+from harness.gateway.rules import Route, Rule
 from harness.gateway.view import Address, View
 
 LOOPBACK = "127.0.0.1"
@@ -69,19 +71,28 @@ class Entrance(Proxy):
             self.disarm(name)
         for route in list(self._accepting):
             self._unlisten(route)
+        self.shared.rules.clear()
         return {}
 
     def arm(self, rule: str, settings: Mapping[str, Any], nodes: Sequence[int] = ()) -> Reply:
         """Apply a rule to some brokers; by default to all, including those that join later."""
-        armed = self._rule(rule, settings)
+        if self._aliases is None and settings["effect"] in ("failover", "chain"):
+            raise ValueError("The clients of this entrance see no aliases.")
+        self._arm(rule, settings, nodes, {each.route[1] for each in self.shared.connections})
+        return {}
+
+    def _arm(
+        self, name: str, settings: Mapping[str, Any], nodes: Sequence[int], aliases: Set[int]
+    ) -> Rule:
+        """A failover chooses among the `aliases`."""
+        armed = self._rule(name, settings)
         armed.nodes = nodes
         self._disconnect(armed, armed.covers)
-        if armed.settings.effect == "failover":
-            if self._aliases is None:
-                raise ValueError("The clients of this entrance see no aliases.")
-            connected = sorted({each.route[1] for each in self.shared.connections})
-            Failover(armed, self._aliases, connected, self._disconnect_alias)
-        return {}
+        if self._aliases and armed.settings.effect == "failover":
+            Failover(armed, self._aliases, sorted(aliases), self._disconnect_alias)
+        elif armed.settings.effect == "chain":
+            Chain(armed, lambda link, route: self._arm(uuid4().hex, link, (), {route[1]}))
+        return armed
 
     def _disconnect_alias(self, alias: int) -> None:
         for connection in list(self.shared.connections):

@@ -36,7 +36,8 @@ class Failover:
         self._victim = self._choose(rule.settings.victim, connected or ALIASES)
         begin = {
             "outage": self._crash, "restart": self._shut_down, "deposed": self._isolate,
-            "moves": self._move,
+            "moves": self._move, "move": self._give_roles_away, "blackout": self._close_all,
+            "offline": self._take_offline,
         }[rule.settings.how]  # fmt: skip
         rule.facts |= {"is_elected": False, "writes": 0, "dropped": []}
         rule.pending[self], rule.chooses, aliases.rule = self._end, self._awaits_followers, rule
@@ -76,9 +77,25 @@ class Failover:
         for role in (*aliases.replicas, GROUPS, TRANSACTIONS):
             if self._random.random() < _MOVED_SHARE:
                 aliases.shifts[role] += self._random.choice(ALIASES[1:])
-        aliases.epoch += 1
-        self._rule.facts["is_elected"] = True
+        self._announce()
         self._later(_ROUND_S, self._move)
+
+    def _give_roles_away(self) -> None:
+        aliases = self._aliases
+        for role in (*aliases.replicas, GROUPS, TRANSACTIONS):
+            if aliases.owner(role) == self._victim:
+                aliases.shifts[role] += self._random.choice(ALIASES[1:])
+        self._announce()
+
+    def _take_offline(self) -> None:
+        """The victim is the number of a partition."""
+        self._aliases.offline = int(self._rule.settings.victim)
+        self._announce()
+
+    def _close_all(self) -> None:
+        self._aliases.down = ALIASES
+        for alias in ALIASES:
+            self._disconnect(alias)
 
     def _close(self) -> None:
         self._aliases.down = (self._victim,)
@@ -86,6 +103,9 @@ class Failover:
 
     def _elect(self) -> None:
         self._aliases.away = self._aliases.fenced = (self._victim,)
+        self._announce()
+
+    def _announce(self) -> None:
         self._aliases.epoch += 1
         self._rule.facts["is_elected"] = True
 
@@ -105,4 +125,7 @@ class Failover:
         # A write that was acknowledged is lost only if another leader has taken over.
         if aliases.deposed and not self._rule.facts["is_elected"]:
             self._elect()
+        if aliases.offline is not None:
+            aliases.offline = None
+            self._announce()
         aliases.down, aliases.fenced, aliases.deposed, aliases.rule = (), (), {}, None

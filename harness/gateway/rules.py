@@ -1,5 +1,6 @@
 """A fault in the proxy: which requests it selects, and the journal of its hits."""
 
+import re
 import time
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
@@ -15,7 +16,7 @@ OBSERVER_ID = "kafka-chaos"
 MAX_JOURNAL = 5000
 """Later hits are only counted. Later requests are not held: the verifier must know each one."""
 ON_NEW_CONNECTIONS = ("close", "silence")
-_PASSIVE = ("reset", "sweep", "watch", "failover", *ON_NEW_CONNECTIONS)
+_PASSIVE = ("reset", "sweep", "watch", "failover", "chain", *ON_NEW_CONNECTIONS)
 """The effects whose settings select no request."""
 _EFFECTS = ("hold", "drop", "delay", "cut_off", "refuse", *_PASSIVE)
 _HANDSHAKE_KEYS = (17, 18, 36)
@@ -52,7 +53,9 @@ class Settings:
     skip: int = 0
     error_code: int = 0
     cells: tuple[object, ...] = ()
+    links: tuple[dict[str, Any], ...] = ()
     senders: str | None = None
+    resets_silent: bool = False
     alias: int | None = None
     how: str = ""
     victim: str = ""
@@ -74,6 +77,7 @@ class Rule:
         nodes: in the gateway, it applies to all listeners of these nodes instead; of all if empty.
         pending: for each held request or delayed response, the function that delivers it now.
         chooses: selects requests for an effect that has no other way to.
+        before_request: sees each request before any rule selects it.
         facts: further entries of its journal.
         unanswered: the number of held requests whose connection to the broker is still open, or of
             silent connections that their senders have not closed.
@@ -84,6 +88,7 @@ class Rule:
     nodes: Collection[int] | None = None
     facts: dict[str, Any] = field(default_factory=dict)
     chooses: Callable[[Route, Request], bool] = lambda *_: False
+    before_request: Callable[[Route, Request], None] | None = None
     is_active: bool = True
     matched: int = 0
     selected: int = 0
@@ -102,7 +107,10 @@ class Rule:
         self._random = Random(self.settings.seed)  # noqa: S311 (seeded, not a secret)
         self._start_s = time.monotonic() + self.settings.start_ms / 1000
         if self.settings.effect == "sweep":
-            self.sweep = Sweep(self.settings.cells, self.settings.senders)
+            self.sweep = Sweep(
+                self.settings.cells, has_own_ids=bool(self.settings.senders),
+                pick=self._random if self.settings.limit else None,
+            )  # fmt: skip
 
     def covers(self, route: Route) -> bool:
         if self.nodes is None:
@@ -116,8 +124,10 @@ class Rule:
         return self.routes.get(route, route[0])
 
     def applies_to(self, address: str, client_id: str) -> bool:
-        """Return whether a sender is the user's program, if the rule is only for that."""
+        """Return whether a sender is among those that the rule is for."""
         settings = self.settings
+        if settings.senders and not re.search(settings.senders, client_id):
+            return False
         if settings.addresses:
             return address in settings.addresses
         is_own = client_id == OBSERVER_ID or client_id.startswith(settings.own_prefix)

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from random import Random
 from typing import Any
 
 from harness.gateway import refusal
@@ -75,12 +76,13 @@ class Turn:
 
 
 class Sweep:
-    """`senders` matches the client ids to hit, each of one client; None hits any."""
+    """`has_own_ids`: no two clients share an id. With `pick`, it returns one random error."""
 
-    def __init__(self, cells: Sequence[Any], senders: str | None) -> None:
+    def __init__(self, cells: Sequence[Any], *, has_own_ids: bool, pick: Random | None) -> None:
         self.is_active = True
-        self._left = {number: Cell(**cell) for number, cell in enumerate(cells)}
-        self._senders = senders
+        numbered = pick.sample(list(enumerate(cells)), len(cells)) if pick else enumerate(cells)
+        self._left = {number: Cell(**cell) for number, cell in numbered}
+        self._is_single, self._has_own_ids = pick is not None, has_own_ids
         self._open: list[Turn] = []
         self._seen: set[tuple[int, int, frozenset[str]]] = set()
         self._classic: set[str] = set()
@@ -92,9 +94,8 @@ class Sweep:
         """Return whether `take` needs this request."""
         is_needed = self.is_active or (self._forgotten and request.api == "Produce")
         is_needed = is_needed or any(time.monotonic() < turn.busy_until_s for turn in self._open)
-        is_sender = self._senders is None or re.search(self._senders, request.client_id)
         is_of_client = request.version <= _LAST_OF_CLIENTS.get(request.api, request.version)
-        return bool(is_needed and is_sender and is_of_client and request.body)
+        return bool(is_needed and is_of_client and request.body)
 
     def unreached(self) -> list[int]:
         """Return the numbers of the remaining errors that some request could have got."""
@@ -117,6 +118,7 @@ class Sweep:
             if (number := self._next(request, kind)) is None:
                 return None
             cell = self._left[number]
+            self._left = {number: cell} if self._is_single else self._left
         turn = Turn(
             cell=cell, number=number, request=request, connection=connection, record=record,
             busy_until_s=time.monotonic() + _PATIENCE_S,
@@ -180,7 +182,7 @@ class Sweep:
             if is_same_api and request.api == "Produce":
                 is_same_api = not _places(request.body).isdisjoint(_places(turn.request.body))
             # The instances of a program share their client id.
-            is_own = self._senders or connection is turn.connection or opened_ns > hit["hit_ns"]
+            is_own = self._has_own_ids or connection is turn.connection or opened_ns > hit["hit_ns"]
             is_progress = turn.request.api not in _DATA_APIS and request.api in _DATA_APIS
             if (is_own and is_same_api) or (
                 is_progress and now_ns > hit["delivered_ns"] + _PROGRESS_NS

@@ -32,6 +32,17 @@ def write_client_files(
     return str(file), variables | {PROPERTIES: str(file)}
 
 
+def write_tls_files(authority: str, folder: Path) -> str:
+    """Return the path of properties that only have TLS, in a new folder."""
+    folder.mkdir()
+    (folder / "ca.pem").write_text(authority, encoding="utf-8")
+    (file := folder / "client.properties").write_text(
+        "security.protocol=SSL\nssl.truststore.type=PEM\n"
+        f"ssl.truststore.location={folder / 'ca.pem'}\n"
+    )
+    return str(file)
+
+
 def with_credentials(variables: Mapping[str, str]) -> dict[str, str]:
     """Add the protocol and the login in the properties. The result must not be stored."""
     security = Access("", variables.get(PROPERTIES)).security()

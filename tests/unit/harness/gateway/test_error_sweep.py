@@ -39,7 +39,7 @@ class Client:
     """Sends requests through a sweep, on a clock of its own."""
 
     def __init__(self, monkeypatch, *cells):
-        self.sweep, self.hits, self.now_s = Sweep(cells, None), [], 100.0
+        self.sweep, self.hits, self.now_s = Sweep(cells, has_own_ids=False, pick=None), [], 100.0
         monkeypatch.setattr(module, "time", self)
 
     def monotonic(self):
