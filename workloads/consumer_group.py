@@ -26,7 +26,7 @@ from workloads.clients.group_config import (
     short_sessions,
     stuck_after_s,
 )
-from workloads.send_poll import FIRST_READER, SendPoll, java_sample
+from workloads.send_poll import FIRST_READER, SendPoll, await_sends, callback_time, java_sample
 from workloads.support.group_moves import MAX_MEMBERS, MoveSchedule, churn_every, member_process
 from workloads.support.load import Load
 
@@ -134,12 +134,14 @@ class ConsumerGroup(Load):
         "after-processing",
         "Commit mode: auto-commit polled records (auto-delivered, librdkafka's default) or "
         "processed records (auto-stored), or commit explicitly before or after processing. "
-        "auto-polled is the Java consumer's own auto-commit, without a rebalance listener.",
+        "auto-polled is the auto-commit of Java, sarama, franz-go or KafkaJS.",
     )
     rate_per_s: float = 150
     process_s: float = setting(
         0.002, "Processing time per record, such as 2ms.", name="process_time"
     )
+    callback_s: float = callback_time(0.0)
+    await_sends: bool = await_sends()
     poll_records: int = setting(50, "Maximum records per poll, as in consume(n).")
     partition_eof: bool = setting(False, "The members' enable.partition.eof.")
     commit_every: int = 10
@@ -237,10 +239,6 @@ class ConsumerGroup(Load):
                 f"The KIP-848 consumer protocol needs {client.kind} {first[0]}.{first[1]} or "
                 f"later, not {client.version}: {self._without_kip_848} or a newer --client."
             )
-
-    @property
-    def java_flag(self) -> str | None:
-        return "--commits auto-polled" if self.commits == "auto-polled" else None
 
     @property
     def uses_kip_848(self) -> bool:
@@ -377,6 +375,7 @@ class ConsumerGroup(Load):
             "commit_every": self.commit_every,
             "commit_position": self.commit_position,
             "process_s": self.process_s,
+            "callback_s": self.callback_s,
             "interval_s": 0.5,
             "config": config,
         }

@@ -36,8 +36,7 @@ _RECORD_HEADER_BYTES = 24
 _FIRST_SAMPLED_JAVA = (2, 7)
 """Earlier Java clients cannot take the certificates of a cluster with TLS."""
 _MAX_BURST = 10_000
-_MAX_TICK_S = 0.5
-"""A producer does not make up for more than a second."""
+_MAX_TICK_S, _MAX_CALLBACK_S = 5.0, 2.0
 _FITTING_SHARE = 2 / 3
 """With split batches, the part of the largest burst that fits into one batch per partition."""
 _SPLIT_KEYS = ("compression.type", "max.message.bytes")
@@ -56,6 +55,17 @@ idle_partitions = partial(
     setting,
     help="Send nothing to each partition in turn for this long, such as 10s. Default: not set.",
     name="idle_partitions",
+)
+await_sends = partial(
+    setting,
+    default=False,
+    help="A producer sends more only once all of its earlier sends have completed.",
+)
+callback_time = partial(
+    setting,
+    help="Time that each rebalance callback and every tenth delivery callback take, such as 500ms. "
+    "Default: 0.",
+    name="callback_time",
 )
 RATES = Sample(
     "rate_per_s",
@@ -135,6 +145,8 @@ class SendPoll(Load):
     producer_life_s: float = setting(
         0.0, "Replace each producer with a new one this often, such as 5s. Default: not set."
     )
+    await_sends: bool = await_sends()
+    callback_s: float = callback_time(0.0)
     seek_s: float = seek_every(0.0)
     flush_every: int = setting(
         0,
@@ -166,6 +178,7 @@ class SendPoll(Load):
         )
         self.reject_client_settings()
         self._reject_flushes()
+        self._reject_pauses()
         self.reject_unlisted(partitioning=get_args(Partitioning), compression=get_args(Compression))
         if self.rate_per_s < 0:
             raise UsageError(
@@ -178,8 +191,6 @@ class SendPoll(Load):
             )
         if self.keyed and self.partitioning == "sticky":
             raise UsageError("Keyed records are partitioned by hash: choose keyed or sticky.")
-        if not 0 <= self.tick_s <= _MAX_TICK_S:
-            raise UsageError(f"tick_s cannot be {self.tick_s:g}: choose 0 to {_MAX_TICK_S:g}.")
         if self.quiet_s < 0:
             raise UsageError(
                 f"--idle-partitions cannot be {self.quiet_s:g} s: choose 0 (never) or more."
@@ -198,6 +209,14 @@ class SendPoll(Load):
             raise UsageError(f"--seek-every cannot be {self.seek_s:g} s: choose 0 (never) or more.")
         if min(self.read_limit_s, self.read_stall_s) <= 0:
             raise UsageError("The limits of the final read must be above 0 seconds.")
+
+    def _reject_pauses(self) -> None:
+        for flag, seconds, most_s in (
+            ("--tick", self.tick_s, _MAX_TICK_S),
+            ("--callback-time", self.callback_s, _MAX_CALLBACK_S),
+        ):
+            if not 0 <= seconds <= most_s:
+                raise UsageError(f"{flag} cannot be {seconds:g} s: choose 0 to {most_s:g}.")
 
     def _reject_flushes(self) -> None:
         if not 0 <= self.flush_every <= _MAX_BURST:
@@ -259,6 +278,8 @@ class SendPoll(Load):
             "headers": self.headers,
             "quiet_s": self.quiet_s,
             "tick_s": self.tick_s,
+            "await_sends": self.await_sends,
+            "callback_s": self.callback_s,
             "life_s": self.producer_life_s,
             "rate_per_s": self.rate_per_s / self.producers,
             "record_size_bytes": self.record_size_bytes,
@@ -305,7 +326,7 @@ class SendPoll(Load):
         """Return the consumers, numbered from `first`, and then the subscribers."""
         assigned = consumer_config(self.isolation)
         # A fetch then returns with the records of the next tick, and not empty before it.
-        waits = {"fetch.wait.max.ms": round(2000 * self.tick_s)} if self.tick_s else {}
+        waits = {"fetch.wait.max.ms": min(1000, round(2000 * self.tick_s))} if self.tick_s else {}
         assign = {
             "mode": "assign",
             "topic": self.topic,
@@ -318,6 +339,7 @@ class SendPoll(Load):
         in_group = subscriber_config(self.isolation, group=f"{self.topic}-subscribers")
         subscribe = {
             "mode": "subscribe",
+            "callback_s": self.callback_s,
             "topic": self.topic,
             "config": overridden(in_group | waits, "consumer", self.consumer_config),
         }

@@ -148,6 +148,13 @@ def check_capabilities(scenario: Scenario) -> None:
     client, workload = scenario.client, scenario.workload
     if (flag := workload_hooks(workload).java_flag) and (client is None or client.kind != "java"):
         raise Unsupported(f"{flag} needs Kafka's Java client: add --client java.", flag.split()[0])
+    own = client and (client.adapter.auto_commit if client.adapter else client.kind)
+    if workload_hooks(workload).commits == "auto-polled" and own not in ("java", "auto-polled"):
+        raise Unsupported(
+            "--commits auto-polled needs a library whose auto-commit waits for the next poll: add "
+            "--client java, sarama, franz-go or kafkajs.",
+            "--commits",
+        )
     is_shared = workload_hooks(workload).clients_per_process > 1
     if is_shared and client is not None and client.kind not in ("librdkafka", "java"):
         raise Unsupported(
@@ -163,6 +170,7 @@ def check_capabilities(scenario: Scenario) -> None:
     hooks = workload_hooks(workload)
     reject_keys_except("producer", hooks.producer_config, adapter.keys, library=adapter.name)
     reject_keys_except("consumer", hooks.consumer_config, adapter.keys, library=adapter.name)
+    _check_idle_time(scenario, adapter)
     _check_group(workload, client, adapter)
     if hooks.compression not in (None, *adapter.codecs):
         raise Unsupported(
@@ -184,6 +192,19 @@ def check_capabilities(scenario: Scenario) -> None:
     ):  # fmt: skip
         if is_needed and not is_supported:
             raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
+
+
+def _check_idle_time(scenario: Scenario, adapter: Adapter) -> None:
+    hooks, key = workload_hooks(scenario.workload), "connections.max.idle.ms"
+    consumer = dict(hooks.consumer_config)
+    for config, request_ms in (
+        (dict(hooks.producer_config), scenario.contract.effective_request_timeout_ms),
+        (consumer, int(consumer.get("request.timeout.ms", 30_000))),
+    ):
+        if adapter.limits_idle_time and int(config.get(key, request_ms + 1)) <= request_ms:
+            raise UsageError(
+                f"{adapter.name} needs a {key} above its request.timeout.ms of {request_ms}."
+            )
 
 
 def _check_oauth(client: ClientLibrary) -> None:

@@ -39,3 +39,24 @@ def test_only_a_partial_revocation_precedes_the_records_of_its_partition(
     consumer.close()
 
     assert (read, seen) == ([0, 1], revoked)
+
+
+SLOW_COMMITS = """
+import json, sys
+commits = 0
+for request in map(json.loads, sys.stdin):
+    commits += request["op"] == "commit"
+    if request["op"] != "commit" or not request["async"]:
+        answer = {"id": request["id"], "records": [["t", 0, commits, None, None]], "committed": []}
+        print(json.dumps(answer), flush=True)
+"""
+
+
+def test_the_harness_sends_no_automatic_commit_while_one_is_in_flight(monkeypatch):
+    monkeypatch.setenv(CLIENT_COMMAND, json.dumps([sys.executable, "-c", SLOW_COMMITS]))
+    consumer = Consumer({"enable.auto.commit": True, "auto.commit.interval.ms": 0})
+
+    commits = [consumer.poll(0).offset() for _ in range(5)]
+    consumer.close()
+
+    assert commits == [0, 1, 1, 1, 1]

@@ -51,6 +51,19 @@ def test_a_stopped_producer_records_the_outcome_of_every_send(run: Run) -> None:
     assert producer.progress()[-2]["ok"] == len(sends)
 
 
+def test_a_producer_that_awaits_its_sends_has_one_round_in_flight(run: Run) -> None:
+    producer = run.start(PRODUCER, await_sends=True, callback_s=0.05)
+    producer.await_total("ok", 30)
+
+    assert producer.stop() == 0
+
+    seal(run.folder)
+    sends = sorted(run.rows("send"), key=lambda row: row["op"])
+    first_ack_ns = min(row["complete_ns"] for row in sends)
+    first_round = [row for row in sends if row["invoke_ns"] < first_ack_ns]
+    assert sends[len(first_round)]["invoke_ns"] > max(row["complete_ns"] for row in first_round)
+
+
 def test_nothing_of_a_killed_producer_is_unaccounted_for(run: Run) -> None:
     # Slower than it could: librdkafka's mock cluster keeps 5 MB a partition, and then forgets.
     producer = run.start(PRODUCER, rate_per_s=5000)

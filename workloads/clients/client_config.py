@@ -38,6 +38,9 @@ With five requests in flight and more records queued, librdkafka busy-polls for 
 uses a core per slow broker and slows the brokers further (docs/results/findings.md).
 """
 
+SLOW_CALLBACK_EVERY = 10
+"""With --callback-time, one of so many delivery callbacks is slow."""
+
 _TIMEOUT_SETTINGS = (
     "delivery.timeout.ms",
     "request.timeout.ms",

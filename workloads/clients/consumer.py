@@ -21,10 +21,11 @@ from confluent_kafka import (
     TopicPartition,
 )
 
+from harness.core.wait import pause
 from harness.history.recorder import RawRecorder
 from harness.history.work import ClientWork
 from workloads.clients.client_config import Config
-from workloads.clients.control import Control, main
+from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.fetch_sources import FetchSources
 from workloads.clients.new_partitions import NewPartitions
@@ -93,8 +94,8 @@ class RecordingConsumer:
         self.is_dead = False
         self._has_fatal_error = False
         self.op = 0
-        self.resets_to_end = False
-        if "client.rack" in config:
+        self.resets_to_end, self.callback_s = False, 0.0
+        if "client.rack" in config and library_name() == "librdkafka":
             sources = FetchSources(
                 topic,
                 lambda partition, source: self._event("fetch-source", partition, detail=source),
@@ -255,6 +256,7 @@ class RecordingConsumer:
             self.recorder.event(
                 "rebalance", op=self.op, topic=tp.topic, partition=tp.partition, detail=change
             )
+        pause(self.callback_s)
 
     def _event(
         self, f: str, partition: int | None, *, offset: int | None = None, detail: str | None = None
@@ -288,6 +290,7 @@ def run(settings: ConsumerSettings, control: Control) -> None:
     callbacks = {"on_commit": partial(count_commit, work)} if is_member else {}
     config = settings.consumer_config("consumer")
     consumer = RecordingConsumer(config, recorder, settings.topic, **callbacks)
+    consumer.callback_s = settings.callback_s
     if settings.mode == "assign":
         consumer.resets_to_end = settings.resets_to_end
         consumer.assign(settings.partitions)

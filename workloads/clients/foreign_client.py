@@ -12,6 +12,7 @@ import runpy
 import sys
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import count
 from types import SimpleNamespace
 from typing import Any
 
@@ -21,6 +22,7 @@ from tenacity import RetryCallState, Retrying, retry_if_exception, stop_after_de
 
 from harness.core.errors import EnvironmentBroken
 from harness.core.wait import pause
+from workloads.clients.client_config import SLOW_CALLBACK_EVERY
 from workloads.clients.control import BEFORE_EXIT
 from workloads.clients.foreign_pipe import (
     AUTOMATIC,
@@ -73,7 +75,7 @@ def _open(kind: str, config: Mapping[str, Any]) -> Pipe:
 
 
 class Producer:
-    """Replaces `confluent_kafka.Producer`."""
+    """Replaces `confluent_kafka.Producer`. Some of its delivery callbacks take `callback_s`."""
 
     def __init__(self, config: Mapping[str, Any]) -> None:
         self._pipe = _open("producer", config)
@@ -90,6 +92,9 @@ class Producer:
         self._has_fatal_error = False
         self._on_flushed: dict[int, Callable[[int], None]] = {}
         self._splits = 0
+        self._closing: int | None = None
+        self.is_closed, self.callback_s = False, 0.0
+        self._sends = count()
 
     def __len__(self) -> int:
         return len(self._in_flight)
@@ -113,6 +118,8 @@ class Producer:
             request["partition"] = partition
         if headers is not None:
             request["headers"] = [[name, to_text(content)] for name, content in headers]
+        if self.callback_s and not next(self._sends) % SLOW_CALLBACK_EVERY:
+            request["callback_ms"] = round(1000 * self.callback_s)
         number = self._pipe.post(request)
         self._in_flight[number] = (Message(topic, partition, value=value), on_delivery)
         self._bytes += len(value or b"")
@@ -130,6 +137,10 @@ class Producer:
         if not self.is_flushing:
             self._on_flushed[self._pipe.post({"op": "flush"})] = on_return
 
+    def begin_close(self) -> None:
+        """Call the library's close. `poll` sets `is_closed` once that has returned."""
+        self._closing = self._closing or self._pipe.post({"op": "close"})
+
     def poll(self, timeout: float = 0) -> int:
         """Serve delivery reports, waiting up to `timeout` seconds for the first."""
         self._pipe.flush()
@@ -146,7 +157,7 @@ class Producer:
             wait_s = 0
             served += self._deliver(response)
         dead = self._pipe.dead
-        if dead is not None and not self._has_died:
+        if dead is not None and not (self._has_died or self.is_closed):
             self._has_died = True
             self.purge()
             raise KafkaException(dead)
@@ -155,6 +166,10 @@ class Producer:
     def _deliver(self, response: Mapping[str, Any]) -> int:
         if response.get("event") == "error":
             self._on_error(self._pipe.underlying_error(response["error"]))
+            return 0
+        if self._closing and response.get("id") == self._closing:
+            self.is_closed = True
+            self._pipe.kill()
             return 0
         if on_return := self._on_flushed.pop(response.get("id", 0), None):
             if "error" in response:
@@ -245,7 +260,7 @@ class Consumer:
         self._every_s = float(config.get("auto.commit.interval.ms", 5000)) / 1000
         self._stored: dict[tuple[str, int], int] = {}
         self._committed_s = time.monotonic()
-        self._has_poll_failed = False
+        self._has_poll_failed = self._is_committing = False
         self._ends: dict[tuple[str, int], int] = {}
         self._assigned: dict[tuple[str, int], None] | None = None
         self._callbacks: dict[str, Any] = {}
@@ -274,11 +289,11 @@ class Consumer:
     def _assign(self, added: Sequence[TopicPartition]) -> None:
         offsets = {(p.topic, p.partition): _offset(p) for p in added}
         assignment = [[*tp, offsets.get(tp)] for tp in self._assigned or ()]
-        self._pipe.call({"op": "assign", "partitions": assignment}, RESPONSE_S)
+        self._pipe.call({"op": "assign", "partitions": assignment}, _NO_TIMEOUT_S)
 
     def seek(self, partition: TopicPartition) -> None:
         tp = [partition.topic, partition.partition, _offset(partition)]
-        self._pipe.call({"op": "seek", "partition": tp}, RESPONSE_S)
+        self._pipe.call({"op": "seek", "partition": tp}, _NO_TIMEOUT_S)
 
     def subscribe(self, topics: Sequence[str], **callbacks: Any) -> None:  # noqa: ANN401
         """Join the group."""
@@ -291,7 +306,8 @@ class Consumer:
 
     def consume(self, num_messages: int = 1, timeout: float = _NO_TIMEOUT_S) -> list[Message]:
         """Run the rebalance callbacks, and return the next records."""
-        if time.monotonic() > self._committed_s + self._every_s:
+        # Some adapters commit one at a time, so more would queue up before a revocation.
+        if time.monotonic() > self._committed_s + self._every_s and not self._is_committing:
             self._commit_stored()
         response = self._poll(num_messages, timeout)
         messages = [_to_message(record) for record in response["records"]]
@@ -361,6 +377,7 @@ class Consumer:
             callback(self, [TopicPartition(t, p) for t, p in event["partitions"]])
 
     def _completed(self, response: Mapping[str, Any]) -> None:
+        self._is_committing = False
         if self._on_commit is not None and "committed" in response:
             error = error_of(response["error"]) if "error" in response else None
             self._on_commit(error, [TopicPartition(*tp) for tp in response["committed"]])
@@ -376,7 +393,7 @@ class Consumer:
         if not self._commits or not self._stored:
             return
         offsets = [TopicPartition(*tp, offset) for tp, offset in self._stored.items()]
-        self._stored = {}
+        self._stored, self._is_committing = {}, self._is_committing or not waits
         try:
             self.commit(offsets=offsets, asynchronous=not waits)
         except KafkaException as error:
@@ -457,17 +474,22 @@ def _to_message(record: Sequence[Any]) -> Message:
     )
 
 
-def main() -> None:
-    """Run a client module with the replacement classes."""
-    module, settings = sys.argv[1:3]
+def stand_in(*, is_shared: bool = False) -> None:
+    """Replace the classes of confluent-kafka. No client module may have been imported yet."""
     BEFORE_EXIT.append(kill_all)
-    if module == _HOST:
+    if is_shared:
         _SHARED.append(Pipe("none", {}))
     hello = _SHARED[0].hello if _SHARED else identify()
     versions = {str(hello.get("client", "client")): str(hello.get("version", "unknown"))}
     patched: Any = confluent_kafka
     patched.Producer, patched.Consumer = Producer, Consumer
     patched.stood_in_for = versions
+
+
+def main() -> None:
+    """Run a client module with the replacement classes."""
+    module, settings = sys.argv[1:3]
+    stand_in(is_shared=module == _HOST)
     sys.argv = [module, settings]
     runpy.run_module(module, run_name="__main__", alter_sys=True)
 

@@ -33,7 +33,7 @@ The process inherits the producer's niceness, so on a busy machine a JVM gets a 
 _EXIT_S = 5.0
 
 AUTOMATIC = "kafka-chaos.automatic"
-"""A consumer setting: the library commits by itself, and gets no rebalance listener."""
+"""A consumer setting: the library commits by itself. Java's then gets no rebalance listener."""
 
 _JAVA_NAMES = {
     AUTOMATIC: None,

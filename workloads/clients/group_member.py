@@ -5,7 +5,7 @@ means writing a `processed` event and flushing it to the operating system. A mem
 before processing seeks back if the commit is not acknowledged, which keeps it at-most-once.
 
 A commit is recorded as `committed` once it is acknowledged, with a time before it was requested.
-The Java consumer's own commits are not: it reports neither their requests nor their failures.
+A library's own commits are not: it reports neither their requests nor their failures.
 Before it subscribes, a member fetches the group's offsets (`offset-fetch`). It records `leave`
 before it leaves the group. A static member whose instance id is refused records `instance-fenced`,
 and joins again with a new consumer, as any member does after a fatal error. It obeys
@@ -25,9 +25,11 @@ from typing import Any
 
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
+from harness.core.clients.adapters import ADAPTERS
 from harness.core.wait import pause
+from workloads.clients.client_config import Config
 from workloads.clients.consumer import RecordingConsumer, count_commit
-from workloads.clients.control import Control, main
+from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text
 from workloads.clients.foreign_pipe import AUTOMATIC
 from workloads.clients.group_config import Commits
@@ -91,8 +93,13 @@ class ProcessingMember(RecordingConsumer):
             "enable.auto.commit": settings.commits.startswith("auto-"),
             "enable.auto.offset.store": settings.commits == "auto-delivered",
         }
-        if settings.commits == "auto-polled" and not settings.audit:
-            config = {"max.poll.records": settings.poll_records, **config, AUTOMATIC: True}
+        adapter = ADAPTERS.get(library_name())
+        if (
+            settings.commits == (adapter.auto_commit if adapter else "auto-polled")
+            and not settings.audit
+        ):
+            limit: Config = {} if adapter else {"max.poll.records": settings.poll_records}
+            config = {**limit, **config, AUTOMATIC: True}
         if "group.instance.id" in config:
             # A classic coordinator keeps the client id of a static member's first process.
             config["client.id"] = config["group.instance.id"]
@@ -100,6 +107,7 @@ class ProcessingMember(RecordingConsumer):
         recorder.work.limit_s = consumer_limit_s(settings.config, is_member=True)
         recorder.work.commits = None if AUTOMATIC in config else 0
         super().__init__(config, recorder, settings.topic, on_commit=self._on_commit)
+        self.callback_s = settings.callback_s
 
     @property
     def described(self) -> str:
@@ -171,7 +179,7 @@ class ProcessingMember(RecordingConsumer):
         every = len(records) if self._settings.commit_position else self._settings.commit_every
         uncommitted: list[Message] = []
         for record in records:
-            # Closing a Java consumer commits all that it has polled.
+            # Closing such a consumer commits all that it has polled.
             if not self._orders.step("processing") and self._settings.commits != "auto-polled":
                 return
             self._process(record)

@@ -6,17 +6,19 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import count
 from random import Random
-from typing import Any
+from typing import Any, cast
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from harness.core.app.event_clock import CLOSING_INPUTS, EventClock
 from harness.core.op import sequence_of
+from harness.core.wait import pause
 from harness.history.row_groups import BATCH_BYTES
 from harness.history.sends import SendRecorder
 from workloads.clients.app_inputs import AppInputs
-from workloads.clients.client_config import PRODUCER_NICENESS
+from workloads.clients.client_config import PRODUCER_NICENESS, SLOW_CALLBACK_EVERY
 from workloads.clients.control import Control, library_name, main
 from workloads.clients.errors import error_text, underlying_error
 from workloads.clients.input_transactions import InputTransactions
@@ -65,6 +67,7 @@ class ProducerProcessSettings(SendingSettings):
         sticky: send no key, and let the sticky partitioner choose.
         tick_s: see `Pace`.
         quiet_s: with a single partition, every other interval is quiet.
+        await_sends: send more only once every earlier send has completed.
         life_s: replace the producer this often; 0 disables it.
         single_attempt: see `workloads.clients.outcome`.
         flush_every: send bursts of up to this many records, each with a flush; 0 disables it.
@@ -77,6 +80,7 @@ class ProducerProcessSettings(SendingSettings):
     headers: int = 0
     tick_s: float = 0.0
     quiet_s: float = 0.0
+    await_sends: bool = False
     life_s: float = 0.0
     flush_every: int = 0
     single_attempt: bool
@@ -114,7 +118,7 @@ class Pace:
         now = time.monotonic()
         since_tick_s = (now - self._origin) % self._tick_s if self._tick_s else 0.0
         due = int((now - self._origin - since_tick_s) * self._rate) + 1 - self._sent
-        if due > self._rate * _CATCH_UP_S + 1:
+        if due > self._rate * (_CATCH_UP_S + self._tick_s) + 1:
             self._origin, self._sent, due = now, 0, 1
         if due > 0:
             return int(min(due, _BATCH, self._left)), 0.0
@@ -147,9 +151,9 @@ class SendingProducer:
         self._payloads: list[bytes] = []
         self._fatal: KafkaError | None = None
         self._headers = [(f"header-{n}", _HEADER) for n in range(settings.headers)]
-        self._delivered = self._delivery_callback()
         self._library = library_name()
-        self._in_doubt = False
+        self._delivered = self._delivery_callback()
+        self._in_doubt = self._is_closing = False
         self._burst_s = 0.0
         self._random = Random(f"{settings.seed} {settings.process}")  # noqa: S311 (seeded, not a secret)
         self._created_s = time.monotonic()
@@ -163,6 +167,8 @@ class SendingProducer:
     def send(self, count: int) -> int:
         """Send up to `count` records, fewer if the queue is full or the only partition is quiet."""
         if self._settings.partitions == 1 and self._quiet_partition() is not None:
+            return 0
+        if self._is_closing or (self._settings.await_sends and len(self._producer)):
             return 0
         sent = 0
         while sent < count:
@@ -182,6 +188,8 @@ class SendingProducer:
         The event of a flush has the sequence number of the next send.
         """
         producer: Any = self._producer  # only `workloads.clients.foreign_client` has these members
+        if self._is_closing:
+            return 0
         if producer.is_flushing and time.monotonic() < self._burst_s + _FLUSH_WAIT_S:
             return 0
         self._burst_s = time.monotonic()
@@ -270,9 +278,12 @@ class SendingProducer:
 
     def poll(self, wait_s: float) -> None:
         """Serve delivery reports, and replace a producer that has failed or expired."""
-        self._serve(wait_s)
         life_s = self._settings.life_s
-        if self._fatal is None and life_s and time.monotonic() > self._created_s + life_s:
+        is_expired = life_s and time.monotonic() > self._created_s + life_s
+        if is_expired and self._library != "librdkafka":
+            self._close_and_renew()
+        self._serve(wait_s)
+        if is_expired and self._library == "librdkafka" and self._fatal is None:
             self._renew()
         if self._fatal is not None:
             self._rebuild(self._fatal)
@@ -280,6 +291,8 @@ class SendingProducer:
     def drain(self, limit_s: Callable[[], float]) -> None:
         """Wait until nothing is in flight, or until the remaining time `limit_s()` reaches 0."""
         while len(self._producer) and (left := limit_s()) > 0:
+            if getattr(self._producer, "is_closed", False):
+                self._producer.purge()
             self._serve(min(left, _POLL_S))
             self.recorder.flush_if_due()
 
@@ -310,7 +323,11 @@ class SendingProducer:
             self._on_error(cause)
 
     def _open(self) -> Producer:
-        return Producer({**self._settings.kafka_config("producer"), "error_cb": self._on_error})
+        config = {**self._settings.kafka_config("producer"), "error_cb": self._on_error}
+        producer: Any = Producer(config)
+        if self._library != "librdkafka":
+            producer.callback_s, self._is_closing = self._settings.callback_s, False
+        return cast("Producer", producer)
 
     def _on_error(self, error: KafkaError) -> None:
         self.recorder.event("error", detail=error_text(error))
@@ -333,7 +350,14 @@ class SendingProducer:
             else:
                 failed(error, message)
 
-        return delivered
+        reports = count()
+
+        def delivered_slowly(error: KafkaError | None, message: Message) -> None:
+            pause(0 if next(reports) % SLOW_CALLBACK_EVERY else self._settings.callback_s)
+            delivered(error, message)
+
+        is_slow = self._settings.callback_s and self._library == "librdkafka"
+        return delivered_slowly if is_slow else delivered
 
     def _failed(self, error: KafkaError, message: Message) -> None:
         (value,) = values_of([message])
@@ -373,6 +397,20 @@ class SendingProducer:
         self._created_s = time.monotonic()
         if len(self._producer) or self._fatal is not None:
             return
+        self._replace()
+
+    def _close_and_renew(self) -> None:
+        """Close an adapter's producer with its records in flight, and then replace it."""
+        producer: Any = self._producer  # only `workloads.clients.foreign_client` has these members
+        if producer.is_closed:
+            producer.purge()
+            self._replace()
+            self._created_s = time.monotonic()
+        elif len(producer):
+            self._is_closing = True
+            producer.begin_close()
+
+    def _replace(self) -> None:
         if self._in_doubt:
             self.recorder.event("error", op=self.used, detail="new producer: its time was over")
             self._in_doubt = False
@@ -395,7 +433,7 @@ class SendingProducer:
         self.recorder.abandon(error="_FATAL")
         self.recorder.event("error", op=self.used, detail=f"new producer after: {text}")
         self.recorder.flush()
-        self._producer = self._open()
+        self._producer, self._created_s = self._open(), time.monotonic()
 
 
 def run(settings: ProducerProcessSettings, control: Control) -> None:
@@ -404,7 +442,7 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
     producer.recorder.work.limit_s = producer_limit_s(
         settings.config,
         rate_per_s=min(settings.rate_per_s or _SLOW_RATE_PER_S, _SLOW_RATE_PER_S),
-        idle_s=settings.quiet_s + settings.tick_s,
+        idle_s=settings.quiet_s + settings.tick_s + settings.callback_s,
     )
     pace = Pace(settings.first_rate_per_s or settings.rate_per_s, tick_s=settings.tick_s)
 

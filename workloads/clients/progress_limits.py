@@ -1,5 +1,6 @@
 """How long a client may make no progress on a healthy cluster, given its own settings."""
 
+from harness.core.clients.adapters import ADAPTERS
 from workloads.clients.client_config import Config
 from workloads.clients.control import library_name
 from workloads.clients.group_config import SESSION_MS
@@ -11,6 +12,7 @@ _RECOVERY_SETTINGS = (
 )  # fmt: skip
 _FOREIGN_REQUEST_S = 40.0
 """Other libraries ignore socket.timeout.ms. This is their longest default, that of aiokafka."""
+_DELIVERY = "delivery.timeout.ms"
 _MIN_OWN_S = 20.0
 _SENDS = 20
 """A slow producer gets the time for this many sends, or transactions that should commit."""
@@ -23,7 +25,9 @@ _BROKER_SESSION_MS = 45_000
 def producer_limit_s(config: Config, *, rate_per_s: float, idle_s: float = 0.0) -> float:
     """A send may be retried until it expires, and only the next one then succeeds."""
     sends_s = _SENDS / rate_per_s if rate_per_s else 0.0
-    return _limit_s(config, _seconds(config, "delivery.timeout.ms") + sends_s + idle_s)
+    adapter = ADAPTERS.get(library_name())
+    expires = adapter is None or _DELIVERY in adapter.keys
+    return _limit_s(config, _seconds(config, _DELIVERY) * expires + sends_s + idle_s)
 
 
 def transactor_limit_s(config: Config, *, commits_per_s: float, open_s: float) -> float:

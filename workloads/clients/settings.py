@@ -50,6 +50,7 @@ class ClientSettings:
         cwd: the harness's working directory, for relative paths.
         interval_s: time between progress lines. The history is flushed twice as often.
         config: librdkafka settings (`workloads.clients.client_config`).
+        callback_s: the time that a rebalance callback, or some delivery callbacks, take.
         keys: the fields of `KeySpace`, if the topic is compacted.
         app_formats: the fields of `AppFormats`, if the run has a user's application.
     """
@@ -64,6 +65,7 @@ class ClientSettings:
     cwd: str = "."
     interval_s: float = 1.0
     config: Config = field(default_factory=dict)
+    callback_s: float = 0.0
     keys: dict[str, int] | None = None
     app_formats: dict[str, Any] | None = None
     resumes: bool = False

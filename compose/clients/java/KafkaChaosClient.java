@@ -26,6 +26,7 @@ import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.consumer.ConsumerGroupMetadata;
 import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -206,7 +207,13 @@ public final class KafkaChaosClient {
             case "position":
                 ArrayNode positions = answer.putArray("offsets");
                 for (TopicPartition place : places(request.path("partitions"))) {
-                    add(positions, place).add(position(place));
+                    Long next = null;
+                    try {
+                        next = consumer.assignment().contains(place) ? (Long) position(place) : null;
+                    } catch (org.apache.kafka.common.errors.TimeoutException unknown) {
+                        // As in librdkafka, a partition may have no position.
+                    }
+                    add(positions, place).add(next);
                 }
                 return answer;
             case "ends":
@@ -277,6 +284,7 @@ public final class KafkaChaosClient {
         producer.send(
                 record,
                 (metadata, error) -> {
+                    LockSupport.parkNanos(request.path("callback_ms").asLong() * 1_000_000);
                     ObjectNode answer = error == null ? JSON.createObjectNode() : failed(error);
                     if (metadata != null && metadata.partition() >= 0) {
                         answer.put("partition", metadata.partition());

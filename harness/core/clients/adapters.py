@@ -42,6 +42,8 @@ class Adapter:
         keys: the settings, by Java's names, that the adapter passes to the library, besides acks,
             idempotence, compression and security.
         assignors: the first release with each `--assignor`. The first entry is the default.
+        auto_commit: the `--commits` that the library's own automatic commit promises.
+        limits_idle_time: it rejects a `connections.max.idle.ms` up to its `request.timeout.ms`.
         seeks_in_group: a group member can seek.
         reports_losses: a rebalance callback distinguishes lost partitions from revoked ones.
         awaits_revocation: a member rejoins only after its revocation callback has returned.
@@ -59,10 +61,12 @@ class Adapter:
     idempotent: ProducerGuarantees | None
     keys: tuple[str, ...]
     assignors: Mapping[str, Version]
+    auto_commit: Literal["auto-delivered", "auto-polled"]
     any_in_flight_since: Version | None = None
     transactions: bool = True
     offsets_in_transactions: bool = True
     static_members_since: Version | None = _ALWAYS
+    limits_idle_time: bool = False
     seeks_in_group: bool = True
     reports_losses: bool = False
     awaits_revocation: bool = True
@@ -81,6 +85,9 @@ _ADAPTERS = (
         package="kafka-python",
         version="3.0.13",
         oldest=(2, 2, 1),
+        limits_idle_time=True,
+        # enable_auto_commit in KafkaConsumer's documentation: it commits in the background.
+        auto_commit="auto-delivered",
         defaults=IDEMPOTENT,
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         any_in_flight_since=(3, 0),
@@ -100,6 +107,8 @@ _ADAPTERS = (
         package="aiokafka",
         version="0.15.0",
         oldest=(0, 12, 0),
+        # The documentation of manual and automatic commits: it commits in the background.
+        auto_commit="auto-delivered",
         defaults=replace(IDEMPOTENT, acks="1", idempotence=False, max_in_flight=1),
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         keys=(
@@ -114,6 +123,8 @@ _ADAPTERS = (
         package="github.com/IBM/sarama",
         version="1.62.0",
         oldest=(1, 43, 0),
+        # ConsumerGroupSession.MarkMessage: only marked offsets are committed.
+        auto_commit="auto-polled",
         defaults=ProducerGuarantees(acks="1", idempotence=False, retries=3, max_in_flight=5),
         idempotent=replace(IDEMPOTENT, retries=3, max_in_flight=1),
         keys=(
@@ -129,6 +140,8 @@ _ADAPTERS = (
         package="github.com/twmb/franz-go",
         version="1.22.3",
         oldest=(1, 20, 0),
+        # kgo.GreedyAutoCommit: by default, only what an earlier poll has returned.
+        auto_commit="auto-polled",
         defaults=IDEMPOTENT,
         idempotent=IDEMPOTENT,
         keys=(
@@ -152,6 +165,8 @@ _ADAPTERS = (
         package="kafkajs",
         version="2.2.4",
         oldest=(2, 1, 0),
+        # The documentation of autoCommit: only resolved offsets are committed.
+        auto_commit="auto-polled",
         defaults=ProducerGuarantees(
             acks="all", idempotence=False, retries=5, max_in_flight=UNLIMITED_IN_FLIGHT
         ),

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import KafkaError
 
-from harness.campaigns.search.client_runs import without_unsupported
+from harness.campaigns.search.sampled_settings import without_unsupported
 from harness.configuration.configure import configure
 from harness.configuration.setting_text import read_flags
 from harness.core.clients.adapters import ADAPTERS

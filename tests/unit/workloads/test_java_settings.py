@@ -2,10 +2,11 @@
 
 import pytest
 
-from harness.campaigns.search.client_runs import without_unsupported
+from harness.campaigns.search.sampled_settings import without_unsupported
 from harness.configuration.configure import configure
 from harness.configuration.setting_text import read_flags
 from harness.core.errors import UsageError
+from harness.core.workload_hooks import workload_hooks
 from tests.scenarios import scenario_of
 from tests.unit import search_fixture
 
@@ -52,7 +53,7 @@ def test_split_parts_fit_into_the_topic_and_only_compressed_batches_do_not():
     ("flags", "message"),
     [
         ({"flush_every": 5}, "--flush-every needs Kafka's Java client"),
-        ({"workload": "consumer_group", "commits": "auto-polled", "client": "sarama"}, "Java"),
+        ({"workload": "consumer_group", "commits": "auto-polled", "client": "aiokafka"}, "java"),
         ({"client": "java", "image": "apache/kafka:4.0.0"}, "write the version"),
         (SPLITTING | {"flush_every": -1}, "cannot be -1"),
         (SPLITTING | {"flush_every": 0}, "add --flush-every"),
@@ -69,7 +70,7 @@ def test_what_cannot_be_verified_is_rejected(flags, message):
     ("workload", "flags"),
     [
         ("send_poll", {"--flush-every", "--split-batches"}),
-        ("consumer_group", {None, "--commits auto-polled"}),
+        ("consumer_group", {None}),
     ],
 )
 def test_a_search_gives_some_runs_few_java_clients(workload, flags):
@@ -78,7 +79,7 @@ def test_a_search_gives_some_runs_few_java_clients(workload, flags):
     java = [each.workload for each in scenarios if str(each.client) == "java:4.2.0"]
 
     assert 0.2 < len(java) / len(scenarios) < 0.7
-    assert {each.java_flag for each in java} == flags
+    assert {workload_hooks(each).java_flag for each in java} == flags
     assert {each.producers for each in java} == {1}
 
 
@@ -88,4 +89,4 @@ def test_a_search_gives_some_runs_few_java_clients(workload, flags):
 def test_a_search_leaves_out_java_where_it_does_not_fit(given):
     for scenario in sampled(**given):
         assert not str(scenario.client).startswith("java")
-        assert scenario.workload.java_flag is None
+        assert workload_hooks(scenario.workload).java_flag is None

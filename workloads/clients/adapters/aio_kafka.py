@@ -41,7 +41,7 @@ _PRODUCER_KEYS = (
 _CONSUMER_KEYS = (
     "auto.offset.reset", "isolation.level", "check.crcs", "session.timeout.ms",
     "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.min.bytes", "fetch.max.bytes",
-    "fetch.max.wait.ms", "max.partition.fetch.bytes",
+    "fetch.max.wait.ms", "max.partition.fetch.bytes", "auto.commit.interval.ms", "client.rack",
 )  # fmt: skip
 _ASSIGNORS = {
     "RangeAssignor": RangePartitionAssignor,
@@ -126,20 +126,26 @@ class Producer:
         on_success: Callable[[int, int], None],
         on_error: Callable[[BaseException], None],
     ) -> None:
+        topic, key, value, partition = record.topic, record.key, record.value, record.partition
+
         def on_done(delivery: "asyncio.Future[Any]") -> None:
             if error := delivery.exception():
                 on_error(error)
             elif (sent := delivery.result()) is None:
                 # With acks=0, there is no metadata.
-                on_success(-1 if record.partition is None else record.partition, -1)
+                on_success(-1 if partition is None else partition, -1)
             else:
                 on_success(sent.partition, sent.offset)
 
         async def queue() -> None:
+            nonlocal partition
+            if partition is None and not self._producer._sender._acks:
+                # Only this private method tells where such a record goes.
+                await self._producer.partitions_for(topic)
+                partition = self._producer._partition(topic, None, key, value, key, value)
             delivery = await self._producer.send(
-                record.topic, record.value, record.key, record.partition,
-                headers=list(record.headers),
-            )  # fmt: skip
+                topic, value, key, partition, headers=list(record.headers)
+            )
             delivery.add_done_callback(on_done)
             if self._is_transactional:
                 self._sends.append(delivery)
@@ -174,8 +180,8 @@ class Producer:
 class Consumer:
     def __init__(self, settings: Settings) -> None:
         arguments = settings.arguments(*_COMMON_KEYS, *_CONSUMER_KEYS)
-        arguments |= settings.assignors(_ASSIGNORS)
-        self._consumer = _run(lambda: AIOKafkaConsumer(**arguments, enable_auto_commit=False))
+        arguments |= settings.assignors(_ASSIGNORS) | {"enable_auto_commit": settings.is_automatic}
+        self._consumer = _run(lambda: AIOKafkaConsumer(**arguments))
         _connect(self._consumer)
 
     def with_state(self, error: Json) -> Json:

@@ -43,7 +43,7 @@ _PRODUCER_KEYS = (
 _CONSUMER_KEYS = (
     "auto.offset.reset", "isolation.level", "check.crcs", "session.timeout.ms",
     "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.min.bytes", "fetch.max.bytes",
-    "fetch.max.wait.ms", "max.partition.fetch.bytes",
+    "fetch.max.wait.ms", "max.partition.fetch.bytes", "auto.commit.interval.ms", "client.rack",
 )  # fmt: skip
 _COMMIT_MS, _POSITION_MS, _CLOSE_S = 30_000, 1_000, 10
 
@@ -125,7 +125,7 @@ class Consumer:
         self._consumer = KafkaConsumer(
             **settings.arguments(*_COMMON_KEYS, *_CONSUMER_KEYS),
             **settings.assignors(assignors),
-            enable_auto_commit=False,
+            enable_auto_commit=settings.is_automatic,
         )
         self._poller = ThreadPoolExecutor(1)
 
@@ -206,6 +206,8 @@ class Consumer:
         return offset
 
     def position(self, partition: Partition) -> int | None:
+        if partition not in self.assignment():
+            return None
         with suppress(KafkaTimeoutError):
             offset: int | None = self._consumer.position(TopicPartition(*partition), _POSITION_MS)
             return offset
@@ -223,7 +225,7 @@ class Consumer:
         return self._consumer.partitions_for_topic(topic) or ()
 
     def close(self) -> None:
-        self._consumer.close(autocommit=False)
+        self._consumer.close(autocommit=self._consumer.config["enable_auto_commit"])
 
 
 if __name__ == "__main__":

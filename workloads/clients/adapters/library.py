@@ -58,10 +58,11 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """The `config` and `sasl` of an `open` request."""
+    """The `config`, `sasl` and `automatic` of an `open` request."""
 
     config: Mapping[str, str]
     sasl: Mapping[str, str]
+    is_automatic: bool = False
 
     def arguments(self, *keys: str, renamed: Mapping[str, str] | None = None) -> Json:
         """Return the connection's keyword arguments, and those of the keys that are set.
@@ -80,13 +81,7 @@ class Settings:
             "bootstrap_servers": self.config["bootstrap.servers"].split(","),
             "security_protocol": protocol,
         }
-        for key in (
-            "client.id",
-            "client.rack",
-            "group.id",
-            "group.instance.id",
-            "transactional.id",
-        ):
+        for key in ("client.id", "group.id", "group.instance.id", "transactional.id"):
             if key in self.config:
                 arguments[key.replace(".", "_")] = self.config[key]
         if protocol.endswith("SSL"):

@@ -105,7 +105,7 @@ class Server:
         if request["kind"] == "none":
             return {**hello, "defaults": self._library.defaults()}
         self._config, self._reports_positions = request["config"], bool(request.get("positions"))
-        settings = Settings(self._config, request.get("sasl") or {})
+        settings = Settings(self._config, request.get("sasl") or {}, bool(request.get("automatic")))
         while True:
             try:
                 if request["kind"] == "consumer":
@@ -133,6 +133,7 @@ class Server:
 
     def _op_produce(self, request: Json) -> None:
         def on_success(partition: int, offset: int) -> None:
+            threading.Event().wait(request.get("callback_ms", 0) / 1000)
             has_offset = offset >= 0 and self._config.get("acks") != "0"
             placed = {"partition": partition, **({"offset": offset} if has_offset else {})}
             self._respond(request["id"], placed)

@@ -235,7 +235,7 @@ def test_every_setting_sets_a_field_and_says_how_it_is_written() -> None:
     assert durations == {
         "delivery_timeout", "request_timeout", "duration", "available_within", "seek_every",
         "idle_partitions", "producer_life", "transaction_timeout", "think_time",
-        "process_time",
+        "process_time", "callback_time",
         "churn_every", "lease_margin", "gap", "rebuild_every", "delete_records_every",
         "consumer_pause", "stall_every", "lock_duration", "app_ready_within", "app_stuck_after",
         "app_outage", "app_liveness", "app_close_windows", "app_event_gap", "tick",

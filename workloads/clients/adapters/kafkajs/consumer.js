@@ -50,6 +50,7 @@ class Consumer {
       throw new Rejected('_INVALID_ARG', 'KafkaJS has only dynamic members with the round-robin assignor')
     }
     this.reportsPositions = request.positions
+    this.autoCommit = Boolean(request.automatic)
     this.reportRebalance = reportRebalance
     this.kafka = kafkaFor(request, { onLog: log => log.message === RESET_LOG && this.onOutOfRange(log) })
     this.admin = this.kafka.admin()
@@ -71,7 +72,7 @@ class Consumer {
   }
 
   async start(topics, groupId) {
-    const { config } = this
+    const { config, autoCommit } = this
     const consumer = (this.consumer = this.kafka.consumer({
       groupId,
       rackId: config['client.rack'],
@@ -100,7 +101,7 @@ class Consumer {
       await consumer.connect()
       await consumer.subscribe({ topics, fromBeginning })
     })
-      .then(() => consumer.run({ autoCommit: false, eachBatchAutoResolve: false, eachBatch: b => this.onBatch(b) }))
+      .then(() => consumer.run({ autoCommit, eachBatchAutoResolve: false, eachBatch: b => this.onBatch(b) }))
       .catch(error => this.errors.push({ ...describe(error), fatal: true }))
   }
 

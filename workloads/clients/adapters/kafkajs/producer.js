@@ -93,7 +93,9 @@ class Producer {
     })
     const settled = sending.catch(() => {}).then(() => this.unsent.delete(settled))
     this.unsent.add(settled)
-    return sending
+    if (!request.callback_ms) return sending
+    // A slow handler of the result blocks the event loop.
+    return sending.finally(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, request.callback_ms))
   }
 
   sent() {

@@ -4,6 +4,7 @@ package franzgo
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,7 @@ var (
 	config           map[string]string
 	login            protocol.Login
 	reportsPositions bool
+	isAutomatic      bool
 	client           *kgo.Client
 	admin            *kadm.Client
 	// franz-go fixes group membership when a client is created, so `subscribe` creates a new one.
@@ -61,7 +63,7 @@ func Main() {
 func perform(r request) response {
 	limit := time.Duration(r.TimeoutMs) * time.Millisecond
 	if r.Op == "assign" || r.Op == "seek" {
-		limit = 50 * time.Second // the caller waits for 60 s
+		limit = 50 * time.Second
 	} else if r.Op != "poll" {
 		limit = cmp.Or(limit, 10*time.Second)
 	}
@@ -105,7 +107,7 @@ func perform(r request) response {
 	case "subscribe":
 		group := kgo.ConsumerGroup(config["group.id"])
 		consuming = must(kgo.NewClient(append(options(), group, kgo.ConsumeTopics(r.Topics...),
-			kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(begin),
+			commitMode(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(begin),
 			kgo.OnPartitionsAssigned(moved("assigned")), kgo.OnPartitionsRevoked(moved("revoked")),
 			kgo.OnPartitionsLost(moved("lost")))...))
 	case "seek":
@@ -151,8 +153,15 @@ func perform(r request) response {
 	return response{}
 }
 
+func commitMode() kgo.Opt {
+	if ms, err := strconv.Atoi(config["auto.commit.interval.ms"]); isAutomatic && err == nil {
+		return kgo.AutoCommitInterval(time.Duration(max(ms, 100)) * time.Millisecond) // its minimum
+	}
+	return kgo.DisableAutoCommit()
+}
+
 func open(r request) response {
-	config, login, reportsPositions = r.Config, r.SASL, r.Positions
+	config, login, reportsPositions, isAutomatic = r.Config, r.SASL, r.Positions, r.Automatic
 	hello := response{"client": "franz-go", "version": protocol.Version("github.com/twmb/franz-go")}
 	if r.Kind == "none" {
 		// A client connects only for its first request.

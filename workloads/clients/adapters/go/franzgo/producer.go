@@ -2,6 +2,7 @@ package franzgo
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -17,6 +18,7 @@ func produce(r request) {
 		record.Headers = append(record.Headers, kgo.RecordHeader(h))
 	}
 	client.Produce(ctx, record, func(sent *kgo.Record, err error) {
+		time.Sleep(r.Callback())
 		if err != nil {
 			failure := problemOf(err)
 			sendFailure.CompareAndSwap(nil, &failure)

@@ -138,6 +138,10 @@ func options() []kgo.Opt {
 	if versions := kversion.FromString(os.Getenv("FRANZ_GO_SPEAKS")); versions != nil {
 		chosen = append(chosen, kgo.MaxVersions(versions))
 	}
+	// franz-go rejects a maximum age of its metadata below the minimum, which is 5 s by default.
+	if age, err := strconv.Atoi(config["metadata.max.age.ms"]); err == nil && age < 5000 {
+		chosen = append(chosen, kgo.MetadataMinAge(time.Duration(age)*time.Millisecond))
+	}
 	for name, text := range config {
 		if protocol.IsSecurityKey(name) {
 			continue

@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"time"
 )
 
 const (
@@ -31,6 +32,7 @@ type Request struct {
 	Config              map[string]string
 	SASL                Login
 	Positions, Async    bool
+	Automatic           bool
 	Key, Value          []byte
 	Headers             []Header
 	Partition           json.RawMessage // a number or a Place
@@ -38,7 +40,11 @@ type Request struct {
 	Group               []any
 	Max                 int
 	TimeoutMs           int64 `json:"timeout_ms"`
+	CallbackMs          int64 `json:"callback_ms"`
 }
+
+// Callback returns how long the delivery callback of a produce request must take.
+func (r Request) Callback() time.Duration { return time.Duration(r.CallbackMs) * time.Millisecond }
 
 type Login struct{ Username, Password string }
 

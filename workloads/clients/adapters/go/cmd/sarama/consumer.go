@@ -120,6 +120,7 @@ func report(err error) {
 }
 
 func poll(r request) response {
+	markProcessed()
 	for key, each := range readers {
 		// ConsumePartition fails while the partition has no leader.
 		if each.source == nil && !each.isOutOfRange {

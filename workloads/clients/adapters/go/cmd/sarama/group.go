@@ -100,7 +100,17 @@ func subscribe(topics []string) {
 	}()
 }
 
+// MarkProcessed gives the records of the earlier polls to sarama's automatic commit.
+func markProcessed() {
+	for key, session := range claims {
+		if offset := positions[key]; isAutomatic && offset >= 0 {
+			session.MarkOffset(key.topic, key.number, offset, "")
+		}
+	}
+}
+
 func leaveGroup() {
+	markProcessed()
 	committed := make(chan struct{})
 	commits <- func() { close(committed) }
 	<-committed

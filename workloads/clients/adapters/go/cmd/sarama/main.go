@@ -21,8 +21,9 @@ type (
 const reconnectEvery = 500 * time.Millisecond
 
 var (
-	config map[string]string
-	client sarama.Client
+	config      map[string]string
+	isAutomatic bool
+	client      sarama.Client
 )
 
 func main() {
@@ -92,7 +93,7 @@ func open(r request) response {
 		hello["defaults"] = guarantees(sarama.NewConfig())
 		return hello
 	}
-	config, reportsPositions = r.Config, r.Positions
+	config, reportsPositions, isAutomatic = r.Config, r.Positions, r.Automatic
 	client = connect(configure(r.SASL))
 	if r.Kind == "consumer" {
 		consumer = must(sarama.NewConsumerFromClient(client))

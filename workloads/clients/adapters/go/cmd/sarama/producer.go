@@ -2,6 +2,7 @@ package main
 
 import (
 	"sync"
+	"time"
 
 	"github.com/IBM/sarama"
 
@@ -18,6 +19,7 @@ type send struct {
 	id                int64
 	partition         int32
 	hasNamedPartition bool
+	callback          time.Duration
 }
 
 func newProducer() (sarama.AsyncProducer, error) {
@@ -27,6 +29,7 @@ func newProducer() (sarama.AsyncProducer, error) {
 	}
 	reports.Go(func() {
 		for message := range made.Successes() {
+			time.Sleep(message.Metadata.(send).callback)
 			placed := response{"partition": message.Partition}
 			if message.Offset >= 0 {
 				placed["offset"] = message.Offset
@@ -57,7 +60,7 @@ func closeProducer() {
 }
 
 func produce(r request) {
-	sent := send{id: r.ID}
+	sent := send{id: r.ID, callback: r.Callback()}
 	sent.partition, sent.hasNamedPartition = r.PartitionNumber()
 	// sarama sets no offset with acks=0, or for a duplicate that the broker has detected.
 	message := &sarama.ProducerMessage{Topic: r.Topic, Metadata: sent, Offset: -1}

@@ -21,7 +21,8 @@ var assignors = map[string]func() sarama.BalanceStrategy{
 func configure(login protocol.Login) *sarama.Config {
 	c := sarama.NewConfig()
 	c.Producer.Return.Successes, c.Consumer.Return.Errors = true, true
-	c.Consumer.Offsets.AutoCommit.Enable = false
+	c.Consumer.Offsets.AutoCommit.Enable = isAutomatic
+	millis("auto.commit.interval.ms", &c.Consumer.Offsets.AutoCommit.Interval)
 	c.Producer.Partitioner = newPartitioner
 	c.ClientID, c.RackID = cmp.Or(config["client.id"], c.ClientID), config["client.rack"]
 	millis("socket.connection.setup.timeout.ms", &c.Net.DialTimeout)
