@@ -19,7 +19,9 @@ from faults.bandwidth import Bandwidth as Bandwidth
 from faults.broker_kill import BrokerKill as BrokerKill
 from faults.broker_pause import BrokerPause as BrokerPause
 from faults.broker_stop import BrokerStop as BrokerStop
+from faults.client_faults import ClientFaults as ClientFaults
 from faults.client_link import ClientLink as ClientLink
+from faults.client_outage import ClientOutage as ClientOutage
 from faults.clock_jump import ClockJump as ClockJump
 from faults.connection_reset import ConnectionReset as ConnectionReset
 from faults.corrupt_batch import CorruptBatch as CorruptBatch

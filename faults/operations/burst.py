@@ -69,6 +69,7 @@ class Burst(Operation):
 
     Attributes:
         rounds_per_s: the most rounds of moves per second.
+        hits_connections: if off, the isolations are its only faults.
     """
 
     traits: ClassVar[FaultTraits] = FaultTraits(
@@ -88,6 +89,7 @@ class Burst(Operation):
     min_gap_s: ClassVar[float] = 4.0
 
     rounds_per_s: float = 4.0
+    hits_connections: bool = True
 
     def __post_init__(self) -> None:
         if not 0 < self.rounds_per_s <= _MAX_PER_S:
@@ -103,13 +105,14 @@ class Burst(Operation):
         return step
 
     def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
-        return ConnectionReset().adapt_cluster(cluster)
+        return ConnectionReset().adapt_cluster(cluster) if self.hits_connections else cluster
 
     def prepare(self, cluster: Cluster) -> None:
-        ConnectionReset().prepare(cluster)
+        if self.hits_connections:
+            ConnectionReset().prepare(cluster)
 
     def perform(self, run: OperationRun) -> None:
-        burst = _Burst(run)
+        burst = _Burst(run, hits_connections=self.hits_connections)
         with run.owning_assignments(), ThreadPoolExecutor(1, "burst") as executor:
             run.wait_until(burst.first_round, timeout_s=METADATA_S, what="a leader to move")
             run.begun(**burst.counts)
@@ -126,8 +129,9 @@ class Burst(Operation):
 class _Burst:
     """One thread moves the leaders, and another injects the faults."""
 
-    def __init__(self, run: OperationRun) -> None:
+    def __init__(self, run: OperationRun, *, hits_connections: bool) -> None:
         self._run, self._client = run, run.cluster.operations
+        self._hits_connections = hits_connections
         self.moves = LeaderMoves(run)
         self.counts: dict[str, Any] = {"rounds": 0, "leader_moves": 0, "coordinator_moves": 0}
         self.is_over = threading.Event()
@@ -158,10 +162,12 @@ class _Burst:
                 self.is_over.wait(_POLL_S)
                 continue
             turns = turns or self._shuffled_turns(random)
-            if request_fault := turns.pop():
+            if not (request_fault := turns.pop()):
+                self._isolate(random)
+            elif self._hits_connections:
                 self._inject(request_fault, self._run.cluster.brokers, _REQUEST_FAULT_S)
             else:
-                self._isolate(random)
+                self.is_over.wait(_ISOLATION_S)
 
     def _shuffled_turns(self, random: Random) -> list[Fault | None]:
         """Return the next request faults, and None for an isolation."""

@@ -67,6 +67,8 @@ class FaultTraits:
         once_per_run: a mix plans this operation once, with a hold of most of the run.
         moves_partitions: brokers gain or lose partitions, so a client may ask the wrong one.
         moves_coordinators: this operation moves coordinators, which excuses as much as a fault.
+        is_survivable: once it is injected, the clients must work although it is active. It is
+            held until each has, or is stuck.
         proof: what confirms the fault, as a clause that follows "To count,".
     """
 
@@ -99,6 +101,7 @@ class FaultTraits:
     stops_twice: bool = False
     replaces_metadata: bool = False
     moves_coordinators: bool = False
+    is_survivable: bool = False
     proof: str = "independent checks must observe the effect and its end"
 
     @property

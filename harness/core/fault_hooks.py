@@ -31,7 +31,7 @@ class FaultHooks:
     `needs_container`, the default is none."""
 
     uses_aliases: bool = False
-    """Whether the program must see each broker under several aliases, from its start."""
+    """Whether the clients must see each broker under several aliases, from their start."""
 
     replaces_pods: bool = False
     """Whether it deletes its victims' pods, and so their logs unless those are on a volume."""
@@ -57,8 +57,11 @@ class FaultHooks:
     """The hold that a mix gives it as a single fault, unless the mix has a range of holds."""
 
     min_gap_s: float = 0.0
-    """For an operation, the quiet time that a mix plans before each operation, at least. A run
-    lengthens it until every client has made progress."""
+    """For an operation, the quiet time that a mix plans before each operation, at least. Before
+    any fault that has it, a run waits until every client has made progress."""
+
+    offline_partition: int | None = None
+    """The number of a partition that has no leader while a survivable fault is active."""
 
     extra_targets: Sequence[Target] = ()
     """A mix adds these to its default targets if the workload has them."""

@@ -38,6 +38,7 @@ class _Wait:
 
 # Oldest first. Appending, removing and copying are atomic, so no lock is needed.
 _waits: list[_Wait] = []
+_are_unreported = threading.Event()
 
 
 @contextmanager
@@ -96,7 +97,9 @@ def report_long_waits(say: Say) -> Iterator[None]:
     def report() -> None:
         long_waits = LongWaits()
         while not done.wait(_CHECK_EVERY_S):
-            for message in long_waits.messages(time.monotonic()):
+            for message in (
+                () if _are_unreported.is_set() else long_waits.messages(time.monotonic())
+            ):
                 say(message)
 
     thread = threading.Thread(target=report, name="long waits", daemon=True)
@@ -106,6 +109,16 @@ def report_long_waits(say: Say) -> Iterator[None]:
     finally:
         done.set()
         thread.join()
+
+
+@contextmanager
+def unreported_waits() -> Iterator[None]:
+    """Report no wait of any thread, while the block has dozens that wait at any time."""
+    _are_unreported.set()
+    try:
+        yield
+    finally:
+        _are_unreported.clear()
 
 
 class StopOf(threading.Event):

@@ -137,6 +137,7 @@ class ClusterSpec:
         gateway_port: `port`, if the gateway listens there instead of the brokers.
         is_prefixed: a program runs on a cluster that the run did not create. It has names of its
             own there, and only the program is judged.
+        is_shared: the run is one of the lanes of a search, and only its clients are judged.
         readable_topics: the topics that it may read under their real names.
         internal_tls: which of `replication` and `controller` use TLS; read from a Compose file.
         native: a node runs Kafka's native image, which has no JVM; read from a Compose file.
@@ -254,6 +255,7 @@ class ClusterSpec:
     pods: PodFacts | None = None
     gateway_port: int = 0
     is_prefixed: bool = False
+    is_shared: bool = False
     readable_topics: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:

@@ -65,6 +65,8 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert those("cuts_links") == {"fetch_stall", "host_vanish", "link", "partition"}
     assert those("slows_links") == {"bandwidth", "latency", "packet_loss"}
     assert those("reads_requests") == {
+        "client_faults",
+        "client_outage",
         "error_sweep",
         "fetch_stall",
         "request_hold",
@@ -114,7 +116,7 @@ def test_the_traits_of_the_faults_are_these() -> None:
     assert PLAIN - those("needs_container") - those("hits_app") == {
         "add_partitions", "config_change", "leader_election", "reassign", "topic_recreate",
         "age_coordinators", "connection_reset", "error_sweep", "handshake_failure", "request_hold",
-        "response_delay", "response_drop",
+        "response_delay", "response_drop", "client_faults", "client_outage",
     }  # fmt: skip
 
 
@@ -159,6 +161,7 @@ def test_the_traits_are_journalled_with_the_decision(tmp_path: Path) -> None:
 
     assert decided["traits"] == {
         "hits_pairs": False,
+        "is_survivable": False,
         "cuts_links": False,
         "cuts_clients": False,
         "reads_requests": False,
@@ -301,7 +304,7 @@ WORDS_OF_A_SCRIPT = (
     "harness/scenarios/", "harness/claims/", "harness/campaigns/search/swarm.py",
     "harness/campaigns/search/app_swarm.py", "harness/campaigns/search/steering.py",
     "harness/campaigns/matrix/guarantees.py", "harness/campaigns/search/tour.py",
-    "harness/campaigns/search/leads.py", "harness/campaigns/search/client_runs.py",
+    "harness/campaigns/search/leads.py", "harness/campaigns/lanes/",
     "harness/cluster/kubernetes/rights.py",
 )  # fmt: skip
 """These create faults, or name them in messages."""
