@@ -96,6 +96,7 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         # A back end may run the gateway for as long as it is connected.
         self._gateway: Gateway | None = None
         self._names: OwnNames | None = None
+        self._adds_tls = False
 
     # -- nodes -------------------------------------------------------------------------------------
 
@@ -169,7 +170,7 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
                 )
                 entrance = gateway.open(
                     self._names, is_restricted=True, has_aliases=has_aliases,
-                    first_port=self.spec.gateway_port,
+                    adds_tls=self._adds_tls, first_port=self.spec.gateway_port,
                 )  # fmt: skip
                 stack.pop_all()
             self._entrances.append(entrance)
@@ -380,6 +381,12 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         self.admin.create_topic(topic)
         self._created_topics[topic.name] = topic
 
+    def delete_topics(self, names: Collection[str]) -> None:
+        """Delete topics that `create_topic` has created."""
+        for name in names:
+            del self._created_topics[name]
+        self.admin.delete_topics(names)
+
     def _reject_existing(self, topic: TopicSpec) -> None:
         if not self.spec.backend.owns_cluster and self.partition_count(topic.name):
             raise UsageError(
@@ -471,6 +478,9 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         self, topics: Mapping[str, int], *, limit_bytes: int = REPLICA_LIMIT_BYTES
     ) -> None:
         """Copy the topics' replicas into the run folder. `topics` has their partition counts."""
+
+    def copy_replicas_to(self, run: Path, topics: Mapping[str, int], *, limit_bytes: int) -> None:
+        """Copy only the topics' replicas, into the folder of a run that shares the cluster."""
 
 
 def unknown_node(node_id: int) -> str:

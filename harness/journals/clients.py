@@ -3,9 +3,10 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from harness.journals.files import LinesFile
+from harness.journals.records import optional
 from harness.journals.run_dir import RunDir
 
 
@@ -31,11 +32,13 @@ TaskKind = Literal["transaction", "send", "in-flight", "join", "poll", "commit",
 transaction  no transaction committed, or every send to a partition failed
 send         no send succeeded, at all or in a partition
 in-flight    a send never completed
-join         it got no partition, although its group had one for it
+join         it got no partition, although its group had one for it, or no member read one
 poll         it received none of the new records, at all or of an assigned partition
 commit       it received records, and no commit or acknowledgement succeeded
 silent       a call of the library did not return
 """
+Outage = Literal["broker-down", "partition-offline"]
+OUTAGES: tuple[Outage, ...] = get_args(Outage)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +52,8 @@ class StuckClient:
             full and every leader responded.
         cpu_wait_share: the largest share of that time that one of its threads waited for a CPU.
         stacks: the file with its threads' stacks, relative to the run folder.
+        beside: the imitated outage that was active all that time.
+        peers_share: the share of the clients of other lanes that worked in its second half.
     """
 
     time_ns: int
@@ -61,6 +66,8 @@ class StuckClient:
     limit_s: float
     cpu_wait_share: float = 0.0
     stacks: str
+    beside: Outage | None = optional()
+    peers_share: float | None = optional()
 
 
 STUCK_CLIENTS = LinesFile("stuck-clients.jsonl", "a stuck client", (StuckClient,))

@@ -64,7 +64,7 @@ class PhaseInfo:
 class ClusterInfo:
     """The cluster under test. A user's has `compose`, `bootstrap` or `kubernetes`.
 
-    If it `is_prefixed`, it only hosts a program, and the run has not looked at its nodes.
+    If it `is_prefixed`, it only hosts a program. If it `is_shared`, the run is one of its lanes.
     """
 
     brokers: int = 0
@@ -84,6 +84,12 @@ class ClusterInfo:
     agent_image: str | None = None
     pods: PodFacts | None = None
     is_prefixed: bool = False
+    is_shared: bool = False
+
+    @property
+    def is_judged(self) -> bool:
+        """If not, the run has not looked at its nodes."""
+        return not (self.is_prefixed or self.is_shared)
 
     @property
     def broker_ids(self) -> Sequence[int]:
@@ -108,7 +114,7 @@ class ClusterInfo:
 
     @property
     def backend(self) -> Backend:
-        if self.is_prefixed:
+        if not self.is_judged:
             return OUTSIDE
         if self.kubernetes:
             return backend_of_pods(self.pods, has_agent=bool(self.agent_image))

@@ -8,7 +8,7 @@ from harness.journals.records import optional
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PolledState:
-    """A partition's state, first seen at `time_ns`. Only ZooKeeper gives the last four fields.
+    """A partition's state, first seen at `time_ns`. The last four need ZooKeeper or a lane.
 
     Attributes:
         replicas: empty in the folders of the first release.

@@ -94,8 +94,10 @@ class ChildProcess:
 
     def _read(self) -> bool:
         """Return whether a whole line, or the end of the output, has arrived."""
+        # select() takes no descriptor above 1023, and a search with lanes has more.
+        (readable := select.poll()).register(self._responses, select.POLLIN)
         while b"\n" not in self._unread:
-            if not select.select([self._responses], [], [], SIGNAL_CHECK_S)[0]:
+            if not readable.poll(1000 * SIGNAL_CHECK_S):
                 return False
             self._unread += os.read(self._responses.fileno(), 1 << 16) or b"\n"
         return True

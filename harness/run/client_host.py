@@ -16,12 +16,13 @@ from harness.core.clients.library import CLIENT_COMMAND, ClientRuntime
 from harness.core.secrets.commands import password_variables
 from harness.core.workload import ClientSpec
 from harness.processes.masked_log import MaskedLog
+from harness.run.forks import Forks
 
 _CAN_SHARE = frozenset(
     f"workloads.clients.{name}" for name in ("producer", "consumer", "transactor")
 )
 """The modules that can be threads. Group members cannot, because a run kills and freezes them."""
-_HOST = "workloads.clients.host"
+_HOST, _FORK_SERVER = "workloads.clients.host", "workloads.clients.fork_server"
 _ROOT = Path(__file__).resolve().parents[2]
 
 
@@ -68,7 +69,9 @@ def by_process(specs: Sequence[ClientSpec], per_process: int) -> list[list[Clien
     return groups
 
 
-def start(clients: Sequence[tuple[str, Path]], runtime: ClientRuntime) -> list[Started]:
+def start(
+    clients: Sequence[tuple[str, Path]], runtime: ClientRuntime, forks: Forks | None = None
+) -> list[Started]:
     """Start one process for the clients, each of which is a module and its settings file.
 
     A client's log is beside its settings. Those of one process are links to the same file.
@@ -78,6 +81,15 @@ def start(clients: Sequence[tuple[str, Path]], runtime: ClientRuntime) -> list[S
         path.unlink(missing_ok=True)
     log = MaskedLog(first)
     with log.stream:
+        if forks and not others:
+
+            def start_server(descriptor: int) -> _Process:
+                command = [_FORK_SERVER, str(descriptor)]
+                own_log = MaskedLog(first.with_name("fork-server.log"))
+                with own_log.stream:
+                    return _popen(command, runtime, own_log, subprocess.DEVNULL, descriptor)
+
+            return [Started(forks.start(runtime, start_server, clients[0], log.stream), log.drain)]
         if not others:
             ((module, settings),) = clients
             command = [module, str(settings)]
@@ -98,7 +110,11 @@ class _Process(subprocess.Popen[bytes]):
 def _popen(
     command: Sequence[str], runtime: ClientRuntime, log: MaskedLog, stdio: int, *passed: int
 ) -> "_Process":
-    adapter = ["workloads.clients.foreign_client"] if runtime.command else []
+    adapter = (
+        ["workloads.clients.foreign_client"]
+        if runtime.command and command[0] != _FORK_SERVER
+        else []
+    )
     # A crash in a client library otherwise leaves nothing in the log.
     python = [sys.executable, "-X", "faulthandler"]
     return _Process(

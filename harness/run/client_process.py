@@ -20,6 +20,7 @@ from harness.journals.clients import ClientExit
 from harness.journals.run_dir import RunDir, write_atomically
 from harness.processes.stacks import save_stacks
 from harness.run.client_host import Started, start
+from harness.run.forks import Forks
 
 log = logging.getLogger(__name__)
 
@@ -253,13 +254,16 @@ def _write_settings(settings: Mapping[str, Any], spec: ClientSpec, run_dir: RunD
 
 
 def start_together(
-    clients: Sequence[tuple[ClientSpec, dict[str, Any]]], run_dir: RunDir, runtime: ClientRuntime
+    clients: Sequence[tuple[ClientSpec, dict[str, Any]]],
+    run_dir: RunDir,
+    runtime: ClientRuntime,
+    forks: Forks | None = None,
 ) -> list[ClientProcess]:
     """Start clients of one role, given with their settings, in a single process."""
     files = [(spec.module, _write_settings(settings, spec, run_dir)) for spec, settings in clients]
     return [
         ClientProcess(spec, settings, run_dir, runtime=runtime, started=started)
-        for (spec, settings), started in zip(clients, start(files, runtime), strict=True)
+        for (spec, settings), started in zip(clients, start(files, runtime, forks), strict=True)
     ]
 
 

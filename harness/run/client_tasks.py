@@ -52,6 +52,7 @@ class ClientTasks:
         self._unstable: dict[int, int] = {}
         self._before: dict[int, ClientSample] = {}
         self._backlog_polls: dict[int, object] = {}
+        self._unowned: dict[tuple[str, int], tuple[list[int], int]] = {}
 
     def update(self, clients: Sequence[ClientSample], stable_ends: Mapping[int, int]) -> list[Task]:
         """Return the current tasks. `stable_ends` has the last stable offsets that are known."""
@@ -64,7 +65,31 @@ class ClientTasks:
             tasks += self._in_group(client, groups[client.work.group]) if client.work.group else ()
             tasks.append(Task(process=client.process, kind="silent", done=client.counts["t_ns"]))
         self._before |= {client.process: client for client in clients}
+        for group in filter(None, groups):
+            tasks += self._of_group(groups[group])
         return tasks
+
+    def _of_group(self, members: Sequence[ClientSample]) -> Iterator[Task]:
+        """Yield the partitions that have changed hands or lain idle since a member last read them.
+
+        In a group that rebalances without end, no member has a task of its own for long.
+        """
+        first = min(members, key=lambda member: (len(member.work.owned or ()), member.process))
+        ever = [each for each in self._before.values() if each.work.group == first.work.group]
+        for partition, newest in self._newest.items() if first.work.owned is not None else ():
+            positions = sorted(filter(None, (each.position(partition) + 1 for each in ever)))
+            key = first.work.group, partition
+            read, process = self._unowned.get(key, (None, None))
+            is_known = read == positions and any(member.process == process for member in members)
+            if not is_known:
+                if any(partition in (member.work.owned or ()) for member in members):
+                    continue
+                self._unowned[key] = positions, first.process
+            if max(positions, default=0) <= newest:
+                yield Task(
+                    process=self._unowned[key][1], kind="join", partition=partition,
+                    done=positions, supply=newest,
+                )  # fmt: skip
 
     def _follow_log(self, clients: Sequence[ClientSample], ends: Mapping[int, int]) -> None:
         """Find each partition's newest record that every consumer can receive."""

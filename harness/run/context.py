@@ -24,6 +24,8 @@ from harness.journals.run_dir import RunDir
 from harness.journals.run_info import PhaseInfo
 from harness.run.client_host import by_process
 from harness.run.client_process import ClientProcess, start_together, stop_all
+from harness.run.forks import Forks
+from harness.run.neighbours import Neighbours
 
 _STARTING_AT_ONCE = 2 * (os.cpu_count() or 1)
 """Dozens of interpreters that load a library at once make the brokers miss their heartbeats."""
@@ -83,6 +85,7 @@ class RunContext:
         replaced_unreplicated: topics that a Compose file had created with a single replica.
         deadline_s: when the run must have ended, on the monotonic clock.
         wait_limit_s: see `Scenario`.
+        neighbours, forks: what it shares with the other lanes of a search, if it is one.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
             it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
@@ -114,6 +117,8 @@ class RunContext:
     replaced_unreplicated: tuple[str, ...] = ()
     deadline_s: float = math.inf
     wait_limit_s: float = math.inf
+    neighbours: Neighbours = field(default_factory=Neighbours)
+    forks: Forks | None = None
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     await_progress: Callable[[], None] = lambda: None
@@ -139,7 +144,7 @@ class RunContext:
                 self._require_library(processes[-_STARTING_AT_ONCE])
             runtime = self.runtime if _is_tested(together[0]) else ClientRuntime()
             clients = [(spec, self._settings_of(spec)) for spec in together]
-            processes.append(start_together(clients, self.run_dir, runtime))
+            processes.append(start_together(clients, self.run_dir, runtime, self.forks))
             self.clients += processes[-1]
         started = [client for process in processes for client in process]
         self._require_library(started)

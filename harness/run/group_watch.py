@@ -27,7 +27,7 @@ from harness.security.access import Access
 
 log = logging.getLogger(__name__)
 
-_EVERY_S = 0.3
+EVERY_S, LANE_EVERY_S = 0.3, 0.7
 _LIMIT_S = 3.0
 _IN_VAIN_S = 10.0
 """The poller is replaced after failing for this long, because it may never recover."""
@@ -56,14 +56,16 @@ class GroupWatch:
     `view` is the latest response, and `deaths` counts the restarts.
     """
 
-    def __init__(self, access: Access, group: str, *, is_share: bool = False) -> None:
+    def __init__(
+        self, access: Access, group: str, *, is_share: bool = False, every_s: float = EVERY_S
+    ) -> None:
         self.view: GroupView | None = None
         self.deaths = 0
         self._settings = json.dumps(
             {**access.to_json(), "group": group, "is_share": is_share, "in_vain_s": _IN_VAIN_S}
         )
         self._poller = self._start_poller()
-        self._watcher = Watcher("watch of the consumer group", self._poll, every_s=_EVERY_S)
+        self._watcher = Watcher("watch of the consumer group", self._poll, every_s=every_s)
         self._watcher.start()
 
     @property

@@ -83,7 +83,8 @@ class Injector:
     `executor` runs injections and heals that the caller must not wait for: a restart takes seconds,
     and a controlled shutdown up to half a minute. `host_of` connects an operation to the run, and
     `stop` interrupts the operations. `healed` does not count operations and their faults. `app` is
-    the user's program, if the run has one. `wait_limit_s` is that of the `Scenario`.
+    the user's program, if the run has one. `wait_limit_s` is that of the `Scenario`. `await_work`
+    waits until each client has made progress or is stuck.
     """
 
     cluster: Cluster
@@ -99,6 +100,7 @@ class Injector:
     app: Application | None = None
     stop: threading.Event = field(default_factory=threading.Event)
     wait_limit_s: float = math.inf
+    await_work: Callable[[], None] = lambda: None
     _healed_ns: int = 0
     _last_request_fault: Active | None = None
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
@@ -113,9 +115,18 @@ class Injector:
             if not (entry.traits.is_harmless or entry.header.dense)
         )
 
+    @property
+    def outage(self) -> Fault | None:
+        """The injected fault beside which the clients must work, if there is one."""
+        entries = (e for e in tuple(self.active) if e.due_ns != _NOT_YET_NS)
+        return next((entry.header.fault for entry in entries if entry.traits.is_survivable), None)
+
     def disturbed_ns(self) -> int:
-        """Return when a fault or an operation was last active. Thread delays do not count."""
-        is_active = any(not entry.traits.delays_threads for entry in tuple(self.active))
+        """Return when a fault or an operation last excused the clients from making progress."""
+        is_active = any(
+            not entry.traits.delays_threads and entry.header.fault is not self.outage
+            for entry in tuple(self.active)
+        )
         return time.monotonic_ns() if is_active else self._healed_ns
 
     def patience(self) -> Patience:
@@ -187,6 +198,7 @@ class Injector:
         entry.evidence = evidence
         recorded = _record(header.fault, evidence)
         self._note(header.fault_id, "injected", evidence=recorded)
+        self._healed_ns = time.monotonic_ns() if entry.traits.is_survivable else self._healed_ns
         # The hold starts when the effect was observed, not when the fault was decided.
         entry.due_ns = time.monotonic_ns() + int(header.hold_s * 1e9)
         if not evidence.observed:
@@ -258,6 +270,8 @@ class Injector:
                     stop=self.stop,
                     what=what,
                 )
+        if entry.traits.is_survivable and entry.evidence.observed:
+            self.await_work()
         return self.heal(entry)
 
     def heal_all(self, lane: Lane | None = None) -> None:

@@ -6,13 +6,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import get_args
 
 from harness.core.errors import KafkaChaosError
+from harness.core.fault import Fault
+from harness.core.fault_hooks import fault_hooks
 from harness.core.support.grouping import by_key
 from harness.core.wait import occurs
 from harness.history.work import ClientWork
-from harness.journals.clients import STUCK_CLIENTS, StuckClient, TaskKind
+from harness.journals.clients import STUCK_CLIENTS, Outage, StuckClient, TaskKind
 from harness.journals.internal_topics import INTERNAL_TOPICS
 from harness.processes.stacks import cpu_waits_ns
 from harness.run.client_process import ClientProcess
@@ -99,12 +102,14 @@ class ProgressWatch:
     """Writes stuck-clients.jsonl.
 
     `faults` and `moves` return when the last fault or membership change ended, in ns on the
-    monotonic clock, or the current time during one.
+    monotonic clock, or the current time during one. `outage` returns the fault beside which the
+    clients must work.
     """
 
     def __init__(self, context: RunContext) -> None:
         self.faults: Callable[[], int] = lambda: 0
         self.moves: Callable[[], int] = lambda: 0
+        self.outage: Callable[[], Fault | None] = lambda: None
         self._context = context
         self._tasks = {topic: ClientTasks() for topic in context.topics}
         self._standstills = Standstills()
@@ -116,7 +121,10 @@ class ProgressWatch:
         self.watcher = Watcher("progress watch", self.poll, every_s=_EVERY_S)
 
     def start(self, injector: Injector) -> None:
-        self.faults = injector.disturbed_ns
+        neighbours = self._context.neighbours
+        self.faults = lambda: max(injector.disturbed_ns(), neighbours.disturbed_ns())
+        self.outage = lambda: injector.outage
+        injector.await_work = partial(self.await_pause, math.inf)
         # An empty file shows that the clients were watched.
         STUCK_CLIENTS.append(self._context.run_dir.path, [])
         self.watcher.start()
@@ -136,6 +144,11 @@ class ProgressWatch:
             ends = self._context.cluster.stable_ends(topic) if is_quiet else {}
             has_leaders &= bool(ends)
             tasks += self._tasks.setdefault(topic, ClientTasks()).update(own, ends)
+        if (outage := self.outage()) and (
+            offline := fault_hooks(outage).offline_partition
+        ) is not None:
+            producers = {sample.process for sample in samples if sample.is_producer}
+            tasks = [t for t in tasks if t.process not in producers and t.partition != offline]
         self._sightings = self._sightings + 1 if has_leaders else 0
         if has_leaders and self._first_sighting_s < self.faults() / 1e9:
             self._first_sighting_s = now_s
@@ -148,6 +161,7 @@ class ProgressWatch:
             tasks, {sample.process: sample.work for sample in samples}, now_s,
             lambda work: is_healthy and (is_settled or not work.group),
         )  # fmt: skip
+        self._context.neighbours.note(self, samples, is_suspect=bool(self._standstills.beyond(0.1)))
         self._cpu_waits = {
             process: self._cpu_waits.get(process) or (now_s, cpu_waits_ns(clients[process].pid))
             for process in self._standstills.beyond(0.1)
@@ -159,7 +173,8 @@ class ProgressWatch:
         """Delay a fault, which might end a hang, until each client has done work or is stuck."""
         healed_ns = self.faults()
         self._await_work(
-            healed_ns / 1e9, limit_s, unless=lambda: self.faults() != healed_ns,
+            max(healed_ns / 1e9, time.monotonic() - 2 * _REPORT_S), limit_s,
+            unless=lambda: self.faults() != healed_ns,
             what="every client to make progress before the next fault",
         )  # fmt: skip
 
@@ -217,6 +232,7 @@ class ProgressWatch:
     def close(self) -> None:
         """Stop watching, and wait until the stuck clients have been killed."""
         self.watcher.stop()
+        self._context.neighbours.forget(self)
         self._killing.shutdown()
         self._context.note([self.watcher.failure] if self.watcher.failure else [])
 
@@ -237,7 +253,8 @@ class ProgressWatch:
             partitions=() if None in partitions else tuple(sorted(p or 0 for p in partitions)),
             since_ns=round(worst.since_s * 1e9), waited_s=round(worst.waited_s, 1),
             limit_s=worst.work.limit_s, cpu_wait_share=self._cpu_wait_share(client),
-            stacks=str(client.stacks_file.relative_to(run)),
+            stacks=str(client.stacks_file.relative_to(run)), beside=_beside(self.outage()),
+            peers_share=self._context.neighbours.working_share(self, worst.waited_s / 2),
         )  # fmt: skip
         STUCK_CLIENTS.append(run, [stuck])
         self._reported.add(process)
@@ -251,6 +268,12 @@ class ProgressWatch:
         from_s, before = self._cpu_waits[client.spec.process]
         waits_ns = (ns - before.get(id_, 0) for id_, ns in cpu_waits_ns(client.pid).items())
         return round(max(waits_ns, default=0) / 1e9 / max(time.monotonic() - from_s, _EVERY_S), 2)
+
+
+def _beside(outage: Fault | None) -> Outage | None:
+    if outage is None:
+        return None
+    return "broker-down" if fault_hooks(outage).offline_partition is None else "partition-offline"
 
 
 def _sample(client: ClientProcess) -> ClientSample:

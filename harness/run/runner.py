@@ -221,7 +221,7 @@ class Runner:
         self._watch_machine(run_dir, until_disposed)
         timeline = stack.enter_context(closing(TIMELINE.open(run_dir.path)))
         internal = None
-        if cluster.zookeeper is not None:
+        if cluster.zookeeper is not None or cluster.spec.is_shared:
             internal = stack.enter_context(closing(INTERNAL_TIMELINE.open(run_dir.path)))
         monitor = Monitor(cluster.metadata(), names, timeline, internal)
         samples = stack.enter_context(closing(SAMPLES.open(run_dir.path)))

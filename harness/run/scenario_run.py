@@ -43,7 +43,7 @@ from harness.run.cleanup_control import control_cleanup
 from harness.run.client_process import ClientProcess
 from harness.run.cluster_watch import ClusterWatch
 from harness.run.context import RunContext
-from harness.run.group_watch import GroupWatch
+from harness.run.group_watch import EVERY_S, LANE_EVERY_S, GroupWatch
 from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, with_run_ids
 from harness.run.old_epochs import use_up_epochs
@@ -210,7 +210,10 @@ class ScenarioRun:
             tasks = [partial(end_full_speed, context, self.scenario.duration_s)] if is_flood else []
             self._inject_faults(context, *tasks, on_begin=progress_watch.start)
             return
-        watch = GroupWatch(context.cluster.access, workload.group, is_share=limits is not None)
+        watch = GroupWatch(
+            context.cluster.access, workload.group, is_share=limits is not None,
+            every_s=LANE_EVERY_S if context.cluster.spec.is_shared else EVERY_S,
+        )  # fmt: skip
         churn = Churn(
             workload, self.scenario.moves(context.seed), context, watch, seen_s=_CONFIRM_MOVES_S
         )

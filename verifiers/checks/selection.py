@@ -60,7 +60,9 @@ def select_checkers(
         for name, check in CHECKERS.items()
         if check.applies_to(kind) or not is_built_in(check.find)
     }
-    for name, decision in decisions.items() if facts and facts.run.info.cluster.is_prefixed else ():
+    for name, decision in (
+        decisions.items() if facts and not facts.run.info.cluster.is_judged else ()
+    ):
         is_of_cluster = is_built_in(CHECKERS[name].find) and not is_app_anomaly(name)
         if is_of_cluster and decision.state in (NOT_CHECKED, COULD_NOT_RUN):
             decisions[name] = Decision(state=SKIPPED, why="the cluster is not judged")

@@ -2,7 +2,7 @@
 
 from typing import get_args
 
-from harness.journals.clients import TaskKind
+from harness.journals.clients import OUTAGES, TaskKind
 from verifiers.facts.history.error_responses import FAMILIES, SERVER, SERVER_AT_REST, TIMESTAMP
 from verifiers.oracle import reasons
 from verifiers.oracle.circumstances import LATE_REQUEST, SHARES_TXN_EPOCHS
@@ -156,8 +156,7 @@ CLIENTS = (
     ),
     rule_set(
         "client-stuck",
-        "A client had work and made no progress, although no fault was active and the cluster was "
-        "healthy.",
+        "A client had work and made no progress, although the cluster could serve it.",
         undecided(
             "The run ended before the client's timeouts had expired. Its stacks show whether it "
             "was hung.",
@@ -165,8 +164,8 @@ CLIENTS = (
             source="stuck-clients.jsonl of the run",
         ),
         undecided(
-            "A thread of the client waited for a CPU most of the time. Repeat the run on a quieter "
-            "machine.",
+            "A thread of the client waited for a CPU most of the time, or most of its peers did no "
+            "work either. Repeat the run on a quieter machine.",
             "starved",
             source="schedstat in proc(5)",
         ),
@@ -194,13 +193,25 @@ CLIENTS = (
             "late",
             source="KIP-890; KIP-447",
         ),
-        busy_machine(*get_args(TaskKind)),
+        busy_machine(*get_args(TaskKind), *OUTAGES),
+        forbidden(
+            "Other brokers had taken over every role of the one that was down. A client must find "
+            "them, and must not wait for that broker to return.",
+            "broker-down",
+            source="Kafka documentation, replication; Kafka protocol, bootstrapping",
+        ),
+        forbidden(
+            "One partition had no leader. A consumer must go on reading the others, and its group "
+            "must still be able to rebalance.",
+            "partition-offline",
+            source="Kafka protocol, which has an error code for each partition of a response",
+        ),
         forbidden(
             "Once its timeouts and backoffs have expired, a client must work again. Its stacks and "
             "its log show whether it hangs, or a broker keeps rejecting it.",
             source="the client's timeouts; KIP-62, KIP-91, KIP-98",
         ),
-        kinds=(*get_args(TaskKind), *_NOT_PROVEN_STUCK),
+        kinds=(*get_args(TaskKind), *OUTAGES, *_NOT_PROVEN_STUCK),
     ),
     rule_set(
         "unexplained-answer",

@@ -412,6 +412,10 @@ class DockerCluster(AgentCluster):
             nodes = [replace(s, log_dirs=self._data_folders(node)) for node, s in sources.items()]
             copy_metadata(nodes, folder)
 
+    def copy_replicas_to(self, run: Path, topics: Mapping[str, int], *, limit_bytes: int) -> None:
+        brokers = [self._source_of(node) for node in self.topology.nodes if node.kind == "broker"]
+        copy_replicas(brokers, topics, run / "cluster", limit_bytes=limit_bytes)
+
     def copy_remote_segments(self, topic: str) -> None:
         if self.spec.tiered:
             pid = self.pid(self.brokers[0])

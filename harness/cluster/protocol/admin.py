@@ -109,6 +109,13 @@ class Admin:
         self._retired: list[AdminClient] = []
         self._failed_polls: dict[str, int] = {}
 
+    def close(self) -> None:
+        """End its threads and connections. This can block on a paused broker."""
+        for consumer in self._consumers.values():
+            consumer.close()
+        for client in (*self._retired, self._client):
+            client.__exit__(None, None, None)
+
     def broker_ids(self, *, timeout_s: float = 3.0) -> set[int]:
         """Return the ids of the registered, unfenced brokers; empty if no broker responds."""
         metadata = self._metadata(timeout_s=timeout_s)

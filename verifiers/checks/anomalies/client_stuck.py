@@ -20,10 +20,12 @@ def client_stuck(stuck_clients: DataFrame) -> DataFrame:
 
     One row per client, at the time at which it was killed. For `waited_s`, no fault was active,
     every ISR was full and every leader responded. `stacks` names the file with its threads.
-    `harness.journals.clients.TaskKind` lists the forbidden kinds. The others are:
+    `harness.journals.clients.TaskKind` lists most forbidden kinds. `broker-down` and
+    `partition-offline` are the same during `client_outage`. The others are:
 
     - unfinished: the run ended before `limit_s`.
-    - starved: one of its threads waited for a CPU most of the time.
+    - starved: one of its threads waited for a CPU most of the time, or most clients of other lanes
+      did no work either. If they did, no delay of the machine excuses it.
     - broker-failed: a broker had logged a dead thread, a failed load or an offline directory.
     - injected: it stopped after the request proxy had returned an error that is not retriable.
     - damaged: a fault had destroyed or corrupted data on a disk.
@@ -34,7 +36,9 @@ def client_stuck(stuck_clients: DataFrame) -> DataFrame:
     return offences(
         stuck_clients,
         span=overdue(
-            until_ns=F.col("time_ns"), waited_s=F.col("waited_s"), limit_s=F.col("limit_s")
+            until_ns=F.col("time_ns"),
+            waited_s=F.when(~F.col("had_working_peers"), F.col("waited_s")),
+            limit_s=F.col("limit_s"),
         ),
         detail=columns("task", "partitions", "since_ns", "waited_s", "limit_s", "stacks"),
     )

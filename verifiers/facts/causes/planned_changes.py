@@ -36,7 +36,8 @@ def acknowledges_until_ns(events: RunEvents, change: LeaderChange) -> int:
     """Return until when the old leader can have acknowledged records that the change lost.
 
     Usually its truncation explains the records after the change. A broker whose replica is
-    reassigned before it has learned of the change deletes its log instead.
+    reassigned before it has learned of the change deletes its log instead, and a lane has no
+    record of truncations.
     """
     old = change.before.leader
     faults = (fault for fault in events.fault_spans.at(change.at_ns) if old in fault.victims)
@@ -48,4 +49,5 @@ def acknowledges_until_ns(events: RunEvents, change: LeaderChange) -> int:
         )
         if change.at_ns <= state.from_ns <= learned_ns
     )
-    return min(learned_ns, FOR_EVER_NS) if is_removed else change.at_ns
+    is_unseen = is_removed or events.timeline.has_only_epochs
+    return min(learned_ns, FOR_EVER_NS) if is_unseen else change.at_ns

@@ -116,7 +116,7 @@ def read_copied(run: RunInput) -> CopiedReplicas:
         reason = "The brokers' logs were not copied: replicas are not compared."
         return CopiedReplicas(
             cuts=tuple(truncations_of(folder, run.journal)),
-            reasons=() if run.info.cluster.is_prefixed else (reason,),
+            reasons=(reason,) if run.info.cluster.is_judged else (),
         )
     large = LargeFiles.of(folder.path)
     # Leader and ISR of each partition, as last seen.

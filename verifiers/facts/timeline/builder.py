@@ -112,7 +112,7 @@ SCHEMAS = {
     ),
     "stuck_clients": struct(
         topic=TEXT, partition=INT, process=INT, kind=TEXT, task=TEXT, partitions=TEXT, time_ns=LONG,
-        since_ns=LONG, waited_s=DOUBLE, limit_s=DOUBLE, stacks=TEXT,
+        since_ns=LONG, waited_s=DOUBLE, limit_s=DOUBLE, stacks=TEXT, had_working_peers=BOOL,
     ),
     "group_ends": struct(
         topic=TEXT, partition=INT, group=TEXT, committed=LONG, end=LONG, time_ns=LONG,

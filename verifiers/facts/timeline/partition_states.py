@@ -2,8 +2,8 @@
 
 Under KRaft, the metadata log has every change with the controller's timestamp, which `BrokerClock`
 converts. Under ZooKeeper, timeline.jsonl and internal-timeline.jsonl record each state's version,
-and nothing changed between two responses with the same version. Without either source there are no
-states.
+and nothing changed between two responses with the same version. A lane's files have leader epochs
+as versions. Without any of these sources there are no states.
 """
 
 import json
@@ -17,6 +17,7 @@ from harness.core.support.grouping import by_key
 from harness.journals.faults import read_faults
 from harness.journals.machine import MachineEvent
 from harness.journals.run_dir import RunDir, write_atomically
+from harness.journals.run_info import salvage_info
 from harness.journals.samples import SAMPLES, Sample
 from harness.journals.timeline import INTERNAL_TIMELINE, TIMELINE, PolledState
 from verifiers.facts.timeline.clock import BrokerClock
@@ -69,13 +70,16 @@ class Timeline:
     clock: BrokerClock
     logs: Mapping[str, MetadataLog] = field(default_factory=dict)
     machine: Sequence[MachineEvent] = ()
+    has_only_epochs: bool = False
 
     @property
     def source(self) -> str:
-        """The source of the states: metadata-log, znodes, or polled if there are none."""
+        """The source of the states: metadata-log, znodes, leader-epochs, or polled for none."""
         if not self.states:
             return "polled"
-        return "znodes" if self.log is None else "metadata-log"
+        if self.log is None:
+            return "leader-epochs" if self.has_only_epochs else "znodes"
+        return "metadata-log"
 
 
 def read_timeline(path: Path) -> Timeline:
@@ -97,6 +101,7 @@ def read_timeline(path: Path) -> Timeline:
         clock=clock,
         logs=logs,
         machine=machine_events(folder.path, samples),
+        has_only_epochs=salvage_info(folder.meta())[0].cluster.is_shared,
     )
 
 

@@ -11,6 +11,8 @@ from verifiers.run_folder.folder import RunInput
 
 _STARVED_SHARE = 0.75
 """A thread that waits for a CPU for this share of the time may be unable to meet its timeouts."""
+_PEERS_SHARE = 0.5
+"""If this share of its peers worked meanwhile, the machine had time for a client, and else not."""
 
 
 def stuck_clients(run: RunInput, failures: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
@@ -19,6 +21,7 @@ def stuck_clients(run: RunInput, failures: Sequence[Mapping[str, Any]]) -> list[
         {
             **asdict(stuck),
             "kind": _kind(stuck, run, failures),
+            "had_working_peers": (stuck.peers_share or 0) >= _PEERS_SHARE,
             "partition": next(iter(stuck.partitions), None),
             "partitions": ",".join(map(str, stuck.partitions)) or None,
         }
@@ -29,7 +32,8 @@ def stuck_clients(run: RunInput, failures: Sequence[Mapping[str, Any]]) -> list[
 def _kind(stuck: StuckClient, run: RunInput, failures: Sequence[Mapping[str, Any]]) -> str:
     if stuck.waited_s < stuck.limit_s:
         return "unfinished"
-    if stuck.cpu_wait_share >= _STARVED_SHARE:
+    is_one_of_many = stuck.peers_share is not None and stuck.peers_share < _PEERS_SHARE
+    if stuck.cpu_wait_share >= _STARVED_SHARE or is_one_of_many:
         return "starved"
     if any(failure["from_ns"] <= stuck.time_ns for failure in failures):
         return "broker-failed"
@@ -43,4 +47,4 @@ def _kind(stuck: StuckClient, run: RunInput, failures: Sequence[Mapping[str, Any
         return "damaged"
     if stuck.task == "transaction" and any(map(delivered_late, run.decided_faults)):
         return "late"
-    return stuck.task
+    return stuck.beside or stuck.task

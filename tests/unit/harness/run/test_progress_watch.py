@@ -7,10 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
+from faults.client_outage import ClientOutage
 from harness.core.workload import ClientSpec
 from harness.history.work import ClientWork
 from harness.journals.clients import STUCK_CLIENTS
-from harness.run import progress_watch
+from harness.run import neighbours, progress_watch
+from harness.run.neighbours import Neighbours
 from harness.run.progress_watch import ProgressWatch
 
 LIMIT_S = 30
@@ -61,6 +63,7 @@ class Run:
         self.growing, self.is_stable = PARTITIONS, True
         self.has_full_isr = self.has_leaders = True
         self.fault_s = self.move_s = 0.0
+        self.neighbours = Neighbours()
         cluster = SimpleNamespace(
             stable_ends=lambda _: dict(self.stable) if self.has_leaders else {},
             has_full_isr=lambda _: self.has_full_isr,
@@ -69,7 +72,7 @@ class Run:
             SimpleNamespace(
                 cluster=cluster, clients=self.clients, topics=("t",), run_dir=self,
                 progress=SimpleNamespace(say=print), note=print, stop=threading.Event(),
-                wait_limit_s=1000,
+                wait_limit_s=1000, neighbours=self.neighbours,
             )
         )  # fmt: skip
         self.watch.faults, self.watch.moves = lambda: self.fault_s * 1e9, lambda: self.move_s * 1e9
@@ -107,6 +110,7 @@ def run(tmp_path, monkeypatch):
     run = Run(tmp_path)
     clock = SimpleNamespace(monotonic=lambda: run.now_s, monotonic_ns=lambda: int(run.now_s * 1e9))
     monkeypatch.setattr(progress_watch, "time", clock)
+    monkeypatch.setattr(neighbours, "time", clock)
     yield run
     run.watch.close()
 
@@ -274,3 +278,35 @@ def test_work_that_is_first_seen_late_is_no_progress(run, monkeypatch, is_hung):
 
     assert run.last(0) == ([(1, "poll", (0,))] if is_hung else [])
     assert is_hung or waited_s <= 3
+
+
+@pytest.mark.parametrize(("working", "share"), [(6, 1.0), (3, 0.5), (0, 0.0)])
+def test_a_stuck_client_is_compared_with_those_of_other_lanes(run, working, share):
+    Client(run, 0, "producer", "send 0", "send 1")
+
+    for step in range(LIMIT_S + 10):
+        peers = (SimpleNamespace(process=n, counts={"ok": step * (n < working)}) for n in range(6))
+        run.neighbours.note("another lane", list(peers), is_suspect=False)
+        run.last(1)
+
+    assert [each.peers_share for each in STUCK_CLIENTS.read(run.path)] == [share]
+
+
+@pytest.mark.parametrize(("broken", "stuck"), [("poll 0", []), ("poll 1", [(1, "poll", (1,))])])
+def test_only_the_other_partitions_must_be_read_beside_an_offline_one(run, broken, stuck):
+    run.watch.outage = lambda: ClientOutage(offline_partition=0)
+    Client(run, 0, "producer", "send 0", "send 1")
+    Client(run, 1, "consumer", broken, owned=[0, 1])
+
+    assert run.last(2 * LIMIT_S) == stuck
+    assert all(each.beside == "partition-offline" for each in STUCK_CLIENTS.read(run.path))
+
+
+@pytest.mark.parametrize(("broken", "stuck"), [((), []), (("poll 0", "poll 1"), [1])])
+def test_a_group_that_keeps_replacing_its_members_must_still_read(run, broken, stuck):
+    first = Client(run, 1, "consumer", *broken, group="g", owned=[])
+    for number in range(2, 12):
+        first.work.owned = [0, 1] if number % 2 else []
+        run.last(5)
+
+    assert [each.process for each in STUCK_CLIENTS.read(run.path)] == stuck

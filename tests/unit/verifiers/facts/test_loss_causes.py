@@ -284,3 +284,15 @@ def test_whether_a_broker_leads_no_more_is_only_known_with_its_states(
     rows = loss_causes(replace(events, timeline=timeline), ())
 
     assert any(row["leads_no_more"] for row in rows) == leads_no_more
+
+
+@pytest.mark.parametrize(("is_lane", "until_s"), [(False, 10), (True, 40)])
+def test_a_deposed_leader_explains_later_losses_only_where_truncations_are_unknown(
+    is_lane, until_s, tmp_path
+):
+    events = story(tmp_path, 2, [(0, 1, ALL), (10, 2, ALL)], []).events()
+    events = replace(events, timeline=replace(events.timeline, has_only_epochs=is_lane))
+
+    (row,) = loss_causes(events, ())
+
+    assert row["until_ns"] == until_s * S

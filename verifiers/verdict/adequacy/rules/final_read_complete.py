@@ -91,6 +91,9 @@ def _has_uncounted_gaps(evidence: RunEvidence, topic: str) -> bool:
     kinds = {each.kind for each in run.app.bad_inputs} if run.app else set()
     if kinds & {"marker", "aborted"} and not run.info.cluster.backend.sees_nodes:
         return True
+    is_uncopied = run.info.cluster.is_shared and not evidence.replicas.document.get("brokers")
+    if is_uncopied and evidence.history.files["txn"]:
+        return True
     topics = [
         *compacted_topics(run),
         *(expiring_topics(run) if evidence.history.files["txn"] else ()),

@@ -19,7 +19,7 @@ def timeline_witnessed(evidence: RunEvidence) -> RuleResult:
     timeline, faults = evidence.timeline.timeline, evidence.events.faults
     if not faults:
         return not_applicable("No fault was injected.")
-    if evidence.run.info.cluster.is_prefixed:
+    if not evidence.run.info.cluster.is_judged:
         return not_applicable("The cluster is not judged.")
     begin_ns = min(fault.decided_ns for fault in faults)
     end_ns = max(fault.end_ns for fault in faults)

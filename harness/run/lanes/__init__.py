@@ -1,0 +1,1 @@
+"""Runs many small scenarios at once on one cluster."""

@@ -1,0 +1,39 @@
+"""The scenario of the lanes of `kafka-chaos search --client`."""
+
+from faults.client_faults import ClientFaults
+from faults.scheduling.targets import AllBrokers
+from harness.core.contract import Contract
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.kafka.time_limits import short_limits
+from harness.core.scenario import Scenario, Step, scenario
+from harness.core.schedule import Script
+from workloads.clients.group_config import short_sessions
+from workloads.send_poll import SendPoll
+
+_BATCHES = {"replica.fetch.min.bytes": "1000000", "replica.fetch.wait.max.ms": "120"}
+"""Followers fetch the writes of all lanes together, which costs the brokers far less CPU time."""
+
+
+@scenario("lane")
+def lane() -> Scenario:
+    """Chains of small faults on one producer and one consumer, to test their library.
+
+    `search --client` runs dozens of these at once, each with other settings and faults.
+    """
+    steps = (
+        Step(at_s=at_s, fault=ClientFaults(), target=AllBrokers(), hold_s=12)
+        for at_s in range(1, 48, 15)
+    )
+    return Scenario(
+        name="lane",
+        cluster=ClusterSpec(samples_replicas=False),
+        contract=Contract(),
+        workload=SendPoll(producers=1, consumers=1, subscribers=0, rate_per_s=4),
+        broker_config=lambda cluster: {
+            **short_limits(cluster),
+            **short_sessions(cluster.kafka),
+            **_BATCHES,
+        },
+        schedule=Script(script=tuple(steps)),
+        duration_s=60,
+    )
