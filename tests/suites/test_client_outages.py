@@ -13,7 +13,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from harness.core.clients.library import ClientLibrary
-from harness.core.wait import wait_until
+from harness.core.wait import occurs, wait_until
 from harness.provision.client_packages import ensure_client
 from kafka_chaos import BrokerKill, ResponseDelay, ResponseDrop, TopicSpec
 from workloads.clients.foreign_pipe import Pipe, to_text
@@ -173,3 +173,42 @@ def test_kafka_python_is_unusable_after_one_end_txn_timeout(kafka_cluster, chaos
         assert "we are in an error state" in begin
     else:
         assert (commit, begin) == ("None", "None")
+
+
+@pytest.mark.chaos(brokers=3)
+@pytest.mark.parametrize(
+    ("name", "read"),
+    [("sarama:1.62.0", set()), ("sarama:1.45.1", {0})],
+    ids=["finding 68", "control"],
+)
+def test_sarama_joins_no_group_while_a_partition_has_no_leader(
+    kafka_cluster, chaos, open_producer, name, read
+):
+    topic, command = f"orders-{uuid4().hex[:8]}", adapter(name)
+    spec = TopicSpec(name=topic, partitions=2, replication_factor=1, assignment=((1,), (3,)))
+    kafka_cluster.admin.create_topic(spec)
+    kafka_cluster.await_full_isr([topic], timeout_s=60)
+    open_producer(command, {}).call(produce(topic, "a"), 60)
+    config = {
+        "bootstrap.servers": kafka_cluster.bootstrap, "group.id": topic,
+        "auto.offset.reset": "earliest",
+    }  # fmt: skip
+    partitions = set()
+
+    def has_read():
+        response = member.call({"op": "poll", "max": 1, "timeout_ms": 500}, 60, lambda *_: None)
+        partitions.update(record[1] for record in response["records"])
+        return partitions
+
+    with ExitStack() as stack:
+        with chaos(BrokerKill(), kafka_cluster.brokers[2], hold_s=120):
+            wait_until(
+                lambda: (state := kafka_cluster.admin.partitions(topic).get((topic, 1)))
+                and state.leader is None,
+                timeout_s=60, what="a partition without a leader",
+            )  # fmt: skip
+            stack.callback((member := Pipe("consumer", config, command=command)).kill)
+            member.call({"op": "subscribe", "topics": [topic]}, 60)
+            occurs(has_read, timeout_s=40, what="a record")
+            assert partitions == read
+        wait_until(has_read, timeout_s=60, what="a record, once the leader is back")

@@ -576,4 +576,19 @@ CURRENT_DEFECTS = (
         title="kafka-python never completes a rejoin that outlasts a poll",
         advice="Call partitions_for_topic() before the first poll, and use a long poll timeout.",
     ),
+    Defect(
+        id="finding-67",
+        finding=67,
+        title="A new coordinator commits a transaction that the next one aborts",
+        advice="No workaround is known. It needs two coordinator changes within a few seconds.",
+    ),
+    Defect(
+        id="finding-68",
+        finding=68,
+        title="sarama joins no group while one partition has no leader",
+        advice="Use sarama 1.45.1 to 1.48.0 if a partition can be offline for long.",
+        signs={"client-stuck(partition-offline)": libraries.join_needed_all_leaders},
+        without_end={"client-stuck": OWN_EVIDENCE},
+        without_place={"client-stuck": OWN_EVIDENCE},
+    ),
 )

@@ -101,10 +101,12 @@ def test_every_link_leads_to_a_file_and_its_heading() -> None:
 def test_an_upstream_report_stands_alone() -> None:
     reports = [page for page in ROOT.glob("docs/results/upstream/*.md") if page.stem != "README"]
 
-    assert len(reports) == 5
-    for text in map(Path.read_text, reports):
+    assert reports
+    for report in reports:
+        text = report.read_text()
         assert re.findall(r"\]\((?!https://)|\bdocs/", text) == []
-        assert "```java" in text.partition("## Fix")[2]
+        has_patch = report.with_suffix(".toml").exists()
+        assert ("```java" if has_patch else "Not tested.") in text.partition("## Fix")[2]
 
 
 def test_the_lock_pins_every_dependency_and_names_no_index() -> None:

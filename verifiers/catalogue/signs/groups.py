@@ -80,7 +80,15 @@ def offsets_were_reloaded(evidence: RunEvidence, violation: ViolationExample) ->
 
 @once
 def leader_changes(evidence: RunEvidence, place: Place) -> list[Event]:
-    return as_events(each for each in evidence.events.leader_changes if each.partition == place)
+    """An imitated failover may have moved any leader."""
+    imitated = (
+        Event(at_ns=hit.at_ns, text=hit.what)
+        for fault in evidence.run.decided_faults
+        for hit in fault.hits
+        if hit.details.get("effect") == "failover"
+    )
+    real = as_events(each for each in evidence.events.leader_changes if each.partition == place)
+    return in_order([*real, *imitated])
 
 
 def unless_lost(

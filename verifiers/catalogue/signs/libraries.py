@@ -51,7 +51,7 @@ _LEADERLESS = ("LEADER_NOT_AVAILABLE", "NOT_LEADER")
 _LOOKUP_FAILED = "FindCoordinator Request failed: KafkaConnectionError"
 _NO_COORDINATOR = "Failed to find group coordinator"
 _LOADING_NS = 10 * SECOND_NS
-_FIRST_KEPT_POSITION = (3, 0)
+_FIRST_KEPT_POSITION, _FIRST_REFUSED_JOIN = (3, 0), (1, 48, 1)
 _CLOCK_MARGIN_NS = 5_000_000
 
 
@@ -274,6 +274,13 @@ def _aborted_reads(evidence: RunEvidence, place: Place) -> set[int]:
 def found_no_coordinator(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
     is_own = evidence.client == "kafkajs" and _NO_COORDINATOR in violation.detail.get("words", "")
     return Event(violation.time_ns) if is_own and violation.time_ns is not None else None
+
+
+def join_needed_all_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    version = numbers((evidence.run.info.client or "").removeprefix("sarama:"))
+    is_own = evidence.client == "sarama" and version >= _FIRST_REFUSED_JOIN
+    is_joining = violation.detail.get("task") == "join" and violation.time_ns is not None
+    return Event(violation.time_ns or 0) if is_own and is_joining else None
 
 
 @once
