@@ -1,4 +1,4 @@
-"""The bugs of client_bugs.toml, and which of them are held out."""
+"""The known bugs of client_bugs.toml, and the fresh ones, which are held out."""
 
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -22,10 +22,7 @@ class ClientBug:
     kafka: str
     runs_with: Literal["adapter", "relay"]
     python: str = ""
-
-    @property
-    def is_held_out(self) -> bool:
-        return self.id in _HELD_OUT
+    is_held_out: bool
 
     def release(self, side: Side) -> str:
         return self.affected if side == "affected" else self.fixed
@@ -35,10 +32,13 @@ def _read(name: str) -> dict[str, Any]:
     return tomllib.loads(Path(__file__).with_name(name).read_text(encoding="utf-8"))
 
 
-_HELD_OUT = frozenset(_read("client_bugs_split.toml")["held-out"])
 CLIENT_BUGS: Mapping[str, ClientBug] = {
-    entry["id"]: ClientBug(**{f.name: entry[f.name] for f in fields(ClientBug) if f.name in entry})
-    for entry in _read("client_bugs.toml")["bug"]
+    entry["id"]: ClientBug(
+        **{f.name: entry[f.name] for f in fields(ClientBug) if f.name in entry},
+        is_held_out=is_held_out,
+    )
+    for name, is_held_out in (("client_bugs.toml", False), ("client_bugs_fresh.toml", True))
+    for entry in _read(name)["bug"]
 }
 
 

@@ -20,7 +20,7 @@ Shown = Literal["found", "happened", "other", "nothing"]
 
 # Patterns for "anomaly(kind)".
 _HANG = r"(app|client|group)-stuck|unavailable"
-_PRODUCER_HANG = r"client-stuck\((send|transaction|in-flight)|unavailable"
+_PRODUCER_HANG = r"client-stuck\((send|transaction|in-flight|broker-down)|unavailable"
 _CRASH = r"app-.*(crash|exit)|gave-up"
 _REPEAT = r"nonmonotonic-poll|consume-repeat"
 _S = 10**9
@@ -81,15 +81,24 @@ def _logged(pattern: str) -> Callable[[Run], bool]:
     return lambda run: any(re.search(pattern, log) for log in run.logs())
 
 
+def _imitated_failovers_ns(run: Run) -> list[int]:
+    heals = (line for line in read_lines(run.path / "faults.jsonl") if line["event"] == "healed")
+    hits = (hit for line in heals for hit in line["evidence"]["details"].get("hits", ()))
+    return sorted(hit["at_ns"] for hit in hits if hit.get("effect") == "failover")
+
+
 def _rewound_at_leader_change(run: Run) -> bool:
     """A consumer repeated records without a reset, as the state of their partition changed."""
     states = list(read_lines(run.path / "timeline.jsonl"))
+    imitated_ns = _imitated_failovers_ns(run)
+
+    def changes_ns(place: tuple[str, int]) -> list[int]:
+        return imitated_ns + [s["time_ns"] for s in states if (s["topic"], s["partition"]) == place]
+
     return not _logged(r"offset reset \(at")(run) and any(
-        example["offset"] > 0
-        and (state["topic"], state["partition"]) == (example["topic"], example["partition"])
-        and abs(state["time_ns"] - example["time_ns"]) < 10 * _S
+        example["offset"] > 0 and abs(at_ns - example["time_ns"]) < 10 * _S
         for example in run.examples("nonmonotonic-poll")
-        for state in states
+        for at_ns in changes_ns((example["topic"], example["partition"]))
     )
 
 
@@ -152,7 +161,9 @@ def _stalled_after_quick_moves(run: Run) -> bool:
         leaders[state["partition"]] = state["leader"]
     quick = {str(p) for p, own in moves.items() if any(b - a < _S for a, b in pairwise(own))}
     stalls = (dict(each["detail"]).get("partitions", "") for each in run.examples("client-stuck"))
-    return any(set(each.split(",")) <= quick for each in stalls)
+    # An imitated failover does not name its partitions.
+    is_imitated = any(b - a < _S for a, b in pairwise(_imitated_failovers_ns(run)))
+    return any(is_imitated or set(each.split(",")) <= quick for each in stalls)
 
 
 def _repeated_with_automatic_commits(run: Run) -> bool:
@@ -262,7 +273,6 @@ SIGNS: Mapping[str, Sign] = {
         # The loop awaits only resolved promises, so the main thread never waits for I/O again.
         evidence=_logged(r'Thread 1 .*"node"\):\n(?!(?:#.*\n)*?#.*(poll|write))#0'),
     ),
-    # The held-out bugs.
     "librdkafka-3575": Sign(
         violation=r"app-missing",
         evidence=_logged(r"epoch bump.*skipped sequence numbers"),

@@ -6,7 +6,7 @@ from tests.bench._client_bugs import CLIENT_BUGS
 from tests.bench._goals import Goal
 from tests.bench._power_clients import ClientBench, ClientResult
 
-_PARTS = ((False, "studied", 12), (True, "held-out", 4))
+_PARTS = ((False, "known", 18), (True, "fresh", 6))
 """Whether the bugs are held out, their name, and how many should be found."""
 _MISSES = {
     "nothing": "No run has the bug's evidence, or a violation of its kind",

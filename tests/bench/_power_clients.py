@@ -168,7 +168,7 @@ class ClientBench:
         shown_by = functools.cache(lambda run: SIGNS[bug.id].shown_by(Run(run)))
 
         def runs() -> list[Path]:
-            verified = (path.parent for path in sorted(folder.glob("*/verdict.json")))
+            verified = (path.parent for path in sorted(folder.rglob("verdict.json")))
             return [run for run in verified if not run.is_symlink()]
 
         say(f"{what}: {shlex.join(arguments)}; log: {log}")
@@ -199,11 +199,10 @@ class ClientBench:
             bug=bug.id, side=side, checkout=self._checkout_commit, seed=self.seed,
             budget_s=self.budget_s, commit=commit(checkout),
             at_utc=f"{now:%Y-%m-%d %H:%M}", elapsed_s=round(time.monotonic() - begin_s, 1),
-            shown=shown_by(best), run=f"{folder.name}/{best.name}",
+            shown=shown_by(best), run=str(best.relative_to(self.store)),
             verdicts=dict(Counter(run.verdict["verdict"] for run in verified)),
             violations=sorted({each for run in verified for each in run.violations()}),
         )  # fmt: skip
-        valid = {run.path.name for run in verified if run.verdict["verdict"] == "VALID"}
-        to_trace = {path.name for path in folder.iterdir()} - valid
-        remove_runs(folder, keep={best.name, *to_trace})
+        to_trace = {run.path.name for run in verified if run.verdict["verdict"] != "VALID"}
+        remove_runs(best.parent, keep={best.name, *to_trace})
         return trial

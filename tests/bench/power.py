@@ -71,6 +71,7 @@ from tests.bench._seeded_bugs import SEEDED
 _ALL_BUGS = {**BUGS, **SEEDED}
 _TRIALS_FILE = "power.jsonl"
 _REAL, _CLIENTS = "real", "clients"
+_CLIENTS_MIN = 5
 
 
 def _arguments(arguments: list[str]) -> argparse.Namespace:
@@ -92,8 +93,8 @@ def _arguments(arguments: list[str]) -> argparse.Namespace:
     )
     parser.add_argument(
         "--budget",
-        help=f"time limit per trial on the affected version; default: {GOAL_MIN:g}m, or "
-        f"{BUDGET_MIN:g}m for the set real",
+        help=f"time limit per trial on the affected version; default: {GOAL_MIN:g}m, "
+        f"{BUDGET_MIN:g}m for the set real, and {_CLIENTS_MIN}m for the set clients",
     )
     parser.add_argument(
         "--fixed-budget",
@@ -252,7 +253,7 @@ def _clients(given: argparse.Namespace) -> int:
         store=given.store.resolve(),
         checkout=given.checkout and given.checkout.resolve(),
         seed=given.seed,
-        budget_s=parse_duration_s(given.budget) if given.budget else 60 * GOAL_MIN,
+        budget_s=parse_duration_s(given.budget) if given.budget else 60 * _CLIENTS_MIN,
     )
     failed = 0
     with stoppable() as stop:

@@ -93,16 +93,16 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
 
     assert outcome == "found"
     assert calls == [
-        f"search --client kafka-python:{release} --budget 600s --seed 1"
+        f"search --client kafka-python:{release} --budget 300s --seed 1"
         for release in ("2.2.7", "2.2.9")
     ]
     text = page.read_text()
-    assert text.startswith(f"before\n{BEGIN}\n\n**The 16 studied bugs have not been measured.**")
+    assert text.startswith(f"before\n{BEGIN}\n\n**The 24 known bugs have not been measured.**")
     assert "For comparison" not in text
     console = " ".join((tmp_path / "console").read_text().split())
-    assert "For comparison, commit unknown found 1 of 16 studied bugs." in console
-    assert "This is incomplete: 15 have no result yet." in console
-    assert "| Not measured | 15 |" in console
+    assert "For comparison, commit unknown found 1 of 24 known bugs." in console
+    assert "This is incomplete: 23 have no result yet." in console
+    assert "| Not measured | 23 |" in console
     assert text.endswith(f"{END}\nafter\n")
     assert str(tmp_path) not in (tmp_path / "clients.jsonl").read_text()
 

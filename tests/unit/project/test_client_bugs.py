@@ -1,13 +1,13 @@
-"""The list of client bugs has its coverage, and its held-out bugs are those of the draw."""
+"""The list of client bugs has its coverage, and the adapters can run the fresh ones."""
 
-import re
 import tomllib
-from hashlib import sha256
 from pathlib import Path
+
+from harness.core.clients.library import ClientLibrary
 
 BENCH = Path(__file__).resolve().parents[2] / "bench"
 BUGS = tomllib.loads((BENCH / "client_bugs.toml").read_text(encoding="utf-8"))["bug"]
-SPLIT = tomllib.loads((BENCH / "client_bugs_split.toml").read_text(encoding="utf-8"))
+FRESH = tomllib.loads((BENCH / "client_bugs_fresh.toml").read_text(encoding="utf-8"))["bug"]
 
 
 def distinct(key: str) -> set[str]:
@@ -24,10 +24,8 @@ def test_the_list_covers_six_libraries_four_languages_and_three_roles() -> None:
     assert distinct("role") == {"producer", "consumer", "group"}
 
 
-def test_the_held_out_bugs_are_the_result_of_the_draw() -> None:
-    seed = SPLIT["seed"]
-
-    drawn = sorted(distinct("id"), key=lambda bug: sha256(f"{seed}:{bug}".encode()).digest())[:8]
-
-    assert re.fullmatch(r"[0-9a-f]{40}", seed)
-    assert SPLIT["held-out"] == sorted(drawn)
+def test_twelve_other_bugs_are_fresh_and_have_releases_that_adapters_accept() -> None:
+    assert len({bug["id"] for bug in FRESH} - distinct("id")) == 12
+    for bug in FRESH:
+        for side in ("affected", "fixed"):
+            assert ClientLibrary.parse(f"{bug['library']}:{bug[side]}").version == bug[side]

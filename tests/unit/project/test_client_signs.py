@@ -243,7 +243,9 @@ CASES = {
 
 
 def test_every_bug_has_a_sign_with_a_test():
-    assert CLIENT_BUGS.keys() == SIGNS.keys() == {*CASES, "kafka-python-2628"}
+    known = {name for name, bug in CLIENT_BUGS.items() if not bug.is_held_out}
+
+    assert known == SIGNS.keys() == {*CASES, "kafka-python-2628"}
 
 
 @pytest.mark.parametrize("bug", CASES)

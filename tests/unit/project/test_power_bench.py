@@ -678,7 +678,8 @@ def test_the_published_tables_are_generated_from_the_published_trials(tmp_path):
     path.write_text(emptied, encoding="utf-8")
 
     for bug_set in ("real", "clients", "known", "second"):
-        power.main(["--set", bug_set, "--trials", "0", "--store", str(DOCS), "--page", str(path)])
+        words = ["--set", bug_set, "--trials", "0", "--store", str(DOCS), "--page", str(path)]
+        power.main(words + ["--budget", "10m"] * (bug_set == "clients"))
 
     assert (blocks, path.read_text(encoding="utf-8")) == (4, published)
 
