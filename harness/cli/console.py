@@ -23,6 +23,7 @@ _PHASE_LABELS = {
     "start": "starting the cluster",
     "steady": "waiting for steady load",
     "faults": "injecting faults",
+    "lanes": "running lanes",
     "heal": "healing",
     "recover": "waiting for full in-sync replicas",
     "final": "reading every partition from beginning to end",

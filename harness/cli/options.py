@@ -38,7 +38,8 @@ JobCount = Annotated[
         "--jobs",
         min=1,
         max=64,
-        help="Clusters to run at once. Default: one for every 4 cores and 8 GiB of memory.",
+        help="Clusters to run at once. Default: one for every 4 cores and 8 GiB of memory. In a "
+        "search of a client library, the most lanes instead.",
     ),
 ]
 ShardName = Annotated[

@@ -76,10 +76,13 @@ def search(
     """Search for failures with short runs that randomise settings, faults and load.
 
     --workload all rotates through the workloads that the Kafka version supports. With --client,
-    most runs test that library, with dozens of its clients.
+    it tests that library instead, in dozens of lanes at once on one cluster.
     """
-    from harness.campaigns.search.campaign import SCENARIO, Search, run_search
-    from harness.campaigns.search.client_runs import without_unsupported
+    from harness.campaigns.lanes.campaign import MOST_LANES, LaneSearch, run_lanes
+    from harness.campaigns.lanes.choices import LOADS
+    from harness.campaigns.lanes.design import Designer
+    from harness.campaigns.search.campaign import SCENARIO, Search, chooses_faults, run_search
+    from harness.campaigns.search.sampled_settings import without_unsupported
     from harness.campaigns.search.summary import SearchSummary
     from harness.campaigns.shared.accepted_findings import AcceptedFindings
     from harness.campaigns.shared.campaign import Session, with_own_default_kafka
@@ -109,9 +112,17 @@ def search(
             "leave out one of them."
         )
 
+    def start_lanes(session: Session) -> SearchSummary:
+        designer = Designer(on_default_kafka(session.default_kafka), given)
+        lanes = LaneSearch(
+            designer=designer, workloads=designer.workloads(), seed=seed, known=findings,
+            stop_at_first=stop_at_first, stop_at=wanted, most_lanes=jobs or MOST_LANES,
+        )  # fmt: skip
+        return run_lanes(lanes, session)
+
     def start(session: Session) -> SearchSummary:
         make = without_unsupported(on_default_kafka(session.default_kafka), given)
-        workloads = _workloads(given, make, draws=settings == "drawn")
+        workloads = _workloads(given, make)
         first = make(given.replace(workload_name=workloads[0]) if workloads else given)
         reject_unknown_versions(first.cluster, first.client, say=session.progress.say)
         for line in (
@@ -139,21 +150,19 @@ def search(
         store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget,
         jobs=jobs, shard=shard,
     ) as session:  # fmt: skip
-        summary = with_own_default_kafka(session, start)
+        has_lanes = given.has("client", "client_cmd") and given.workload_name in (None, *LOADS)
+        has_lanes &= settings == "drawn" and chooses_faults(given)
+        summary = with_own_default_kafka(session, start_lanes if has_lanes else start)
     console.print_lines(summary.lines())
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)
 
 
-def _workloads(given: RunSettings, make: MakeScenario, *, draws: bool) -> list[str]:
+def _workloads(given: RunSettings, make: MakeScenario) -> list[str]:
     """Return the workloads that take turns, if any; raise UsageError if none of them can run."""
-    from harness.campaigns.search.campaign import chooses_faults
-    from harness.campaigns.search.client_runs import CLIENT_WORKLOADS
-
-    is_of_client = draws and chooses_faults(given) and given.has("client", "client_cmd")
-    if given.workload_name != _ALL and (given.workload_name or not is_of_client):
+    if given.workload_name != _ALL:
         return []
     usable, errors = [], []
-    for name in WORKLOADS if given.workload_name else CLIENT_WORKLOADS:
+    for name in WORKLOADS:
         try:
             scenario = make(given.replace(workload_name=name))
         except UsageError as error:

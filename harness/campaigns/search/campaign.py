@@ -26,6 +26,7 @@ from harness.campaigns.shared.campaign import (
 )
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.coverage import coverage_lines
+from harness.campaigns.shared.planted import reject_planted
 from harness.campaigns.shared.repetitions import (
     AGAIN,
     REPEATS,
@@ -40,10 +41,8 @@ from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_ce
 from harness.campaigns.shared.shard import WHOLE, Shard
 from harness.configuration.client_settings import with_producer_keys
 from harness.configuration.configure import MakeScenario, configure
-from harness.configuration.consent import needing_consent
 from harness.configuration.descriptions import parse_fault
 from harness.configuration.setting_text import read_flags, write_flags
-from harness.core.errors import UsageError
 from harness.core.fault import Fault
 from harness.core.settings.record import RunSettings
 from harness.core.verdict import Verdict
@@ -52,7 +51,6 @@ from verifiers.catalogue.matching import DEFECTS
 
 SCENARIO = "search"
 _FAILED_STARTS = 4
-"""Enough for each workload of a client library to have been tried."""
 _SHORTEST_RUN_S = 60.0
 """The last run of a search is shortened to use the rest of the budget, if that is this long."""
 
@@ -243,12 +241,7 @@ def run_search(search: Search, session: Session) -> SearchSummary:
     search.shard, search.jobs = session.shard, session.jobs
     search.stored = {int(each["number"]): each for each in executed_in(folder)}
     of_runs = (read_flags(each["flags"]) for each in search.stored.values())
-    stored = {line for each in of_runs for line in needing_consent(each)}
-    if added := sorted(stored - {*needing_consent(search.settings)}):
-        raise UsageError(
-            f"Cannot resume {folder}: its runs have {', '.join(added)}, which you did not give. "
-            "Run without --resume."
-        )
+    reject_planted(folder, of_runs, search.settings)
     if not session.resume:
         record_earlier_runs(folder)
     search.earlier = earlier_runs(folder)

@@ -5,7 +5,6 @@ from dataclasses import replace
 from random import Random
 
 from harness.campaigns.search.borrowed_settings import borrowed_plan
-from harness.campaigns.search.client_runs import client_recipes, is_of_client
 from harness.campaigns.search.history import History
 from harness.campaigns.search.sampled_settings import workload_of
 from harness.campaigns.search.skipped_faults import fault_names
@@ -26,8 +25,6 @@ def due_recipes(space: SearchSpace, history: History, turn: Turn) -> Iterator[tu
         yield "", replace(APP, settings=repeated.settings, seed=repeated.seed) if repeated else APP
         return
     if space.swarms and not repeated:
-        if is_of_client(turn):
-            yield from (("", recipe) for recipe in client_recipes(turn, stream=space.stream))
         yield from _openings(space, history, turn)
         if turn.is_at_full_speed and FULL_SPEED.fits(turn.fixed):
             yield "", FULL_SPEED

@@ -6,7 +6,6 @@ from contextlib import suppress
 from dataclasses import replace
 from random import Random
 
-from harness.campaigns.search.client_runs import is_of_client
 from harness.campaigns.search.drawing import draw, draw_faults
 from harness.campaigns.search.due_recipes import due_recipes
 from harness.campaigns.search.history import Choice, History
@@ -89,8 +88,8 @@ def _follow_up(space: SearchSpace, history: History, turn: Turn) -> Choice | Non
     """Return a run with the settings of a lead's run and its fault alone, if one is due."""
     recent = (history.chosen.get(turn.index - n) for n in range(_AMONG_RUNS - 1))
     has_room = sum(bool(each and each.is_follow_up) for each in recent) < _FOLLOW_UPS
-    # A lead is in a broker's log, and other runs test a program or a client.
-    if not (has_room and space.swarms) or APP.fits(turn.fixed) or is_of_client(turn):
+    # A lead is in a broker's log, and other runs test a program.
+    if not (has_room and space.swarms) or APP.fits(turn.fixed):
         return None
     followed = Counter(choice.purpose for choice in history.chosen.values())
     followed.update(space.earlier)

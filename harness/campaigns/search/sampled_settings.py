@@ -5,10 +5,13 @@ from dataclasses import replace
 from itertools import combinations
 from random import Random
 
+from harness.configuration.client_capabilities import Unsupported
+from harness.configuration.configure import MakeScenario
 from harness.core.builds.upgrade_paths import earlier_feature_levels
 from harness.core.contract import Contract
 from harness.core.deployment.spec import KRAFT_VERSION
-from harness.core.settings.record import RunSettings
+from harness.core.scenario import Scenario
+from harness.core.settings.record import RunSettings, all_settings
 from harness.core.settings.samples import Sample, declared_samples
 from harness.core.support.rotation import cycled
 from harness.core.version import (
@@ -221,3 +224,22 @@ def _supported(samples: Iterable[Sample], version: tuple[int, ...]) -> Iterator[
             yield replace(sample, values=(str(SMALLEST_SEGMENT),))
         elif version >= sample.since:
             yield replace(sample, then=tuple(_supported(sample.then, version)))
+
+
+def without_unsupported(make: MakeScenario, given: RunSettings) -> MakeScenario:
+    """Return `make` for sampled settings: it drops those that the library does not support.
+
+    `given` are the user's settings, which are never dropped.
+    """
+
+    def make_supported(chosen: RunSettings) -> Scenario:
+        try:
+            return make(chosen)
+        except Unsupported as error:
+            sampled = chosen.without(*given.given()).given()
+            names = [each.field for each in all_settings() if each.flag == error.flag]
+            if sampled.keys().isdisjoint(names):
+                raise
+            return make_supported(chosen.without(*names))
+
+    return make_supported

@@ -9,7 +9,7 @@ import logging
 import math
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence, Sized
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
@@ -270,6 +270,10 @@ def _remove_leftovers(folder: Path, session: Session) -> None:
         cleanup.clean(owner=owner, say=session.progress.say)
 
 
+def owning_folder(folder: Path) -> AbstractContextManager[None]:
+    return owning(folder / _OWNER)
+
+
 def run_campaign(campaign: Campaign[R, S], folder: Path, session: Session) -> S:
     """Run every cell that has no result yet, and rewrite the summary after each result.
 
@@ -279,7 +283,7 @@ def run_campaign(campaign: Campaign[R, S], folder: Path, session: Session) -> S:
         UsageError: a cell cannot be run as configured.
         HealFailed: a fault may still be active, so the campaign was aborted.
     """
-    with owning(folder / _OWNER):
+    with owning_folder(folder):
         runs = _Runs(campaign, folder, session)
         try:
             runs.execute_missing()
@@ -301,9 +305,9 @@ class _Runs(Generic[R, S]):
         self.jobs: Jobs[Cell[R]] = Jobs(session.jobs)
         self._stop = StopOf(session.stop)
         self._queue: VerificationQueue[tuple[Cell[R], float], R] = VerificationQueue(session.master)
-        executed, self._executed_journal = _reopen(folder / EXECUTED)
+        executed, self._executed_journal = reopen(folder / EXECUTED)
         self._executed = {key_of(line["settings"]): line for line in executed}
-        results, self._journal = _reopen(folder / campaign.results_file)
+        results, self._journal = reopen(folder / campaign.results_file)
         # Cells without a verified run are retried.
         verified = [result for result in map(campaign.read, results) if result.run]
         self._results = {key_of(r.settings): r for r in verified if not r.stopped}
@@ -480,7 +484,7 @@ def key_of(settings: Mapping[str, Any]) -> str:
     return json.dumps(settings, sort_keys=True)
 
 
-def _reopen(path: Path) -> tuple[list[dict[str, Any]], Journal[Mapping[str, Any]]]:
+def reopen(path: Path) -> tuple[list[dict[str, Any]], Journal[Mapping[str, Any]]]:
     """Return the lines of a JSON lines file and a journal for appending; drop a partial line."""
     documents = [upgrade_result(line) for line in read_lines(path)]
     lines = (json.dumps(each, sort_keys=True, ensure_ascii=False) for each in documents)

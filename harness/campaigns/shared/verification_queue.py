@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from dataclasses import dataclass, field
+from functools import partial
 from multiprocessing import connection, get_context, parent_process
 from typing import Generic, TypeVar
 
@@ -76,13 +77,19 @@ class VerificationQueue(Generic[T, R]):
         `interpret` is pickled for the verifier process. `on_result` is called from another thread
         as soon as the result exists.
         """
+        self.add_task(item, partial(_verify, run_dir, interpret, seconds, self.master), on_result)
+
+    def add_task(
+        self, item: T, verify: Callable[[], R], on_result: Callable[[R], None] = lambda _: None
+    ) -> None:
+        """Queue any work for the verifier process."""
 
         def notify(done: "Future[R]") -> None:
             if not done.cancelled() and done.exception() is None:
                 on_result(done.result())
 
         def submit(pool: Executor) -> "Future[R]":
-            future = pool.submit(_verify_in_worker, run_dir, interpret, seconds, self.master)
+            future = pool.submit(_in_worker, verify)
             future.add_done_callback(notify)
             return future
 
@@ -131,18 +138,19 @@ class VerificationQueue(Generic[T, R]):
         self._pool.shutdown(cancel_futures=True)
 
 
-def _verify_in_worker(
-    run_dir: RunDir, interpret: Interpret[R], seconds: float, master: str | None
-) -> R:
+def _verify(run_dir: RunDir, interpret: Interpret[R], seconds: float, master: str | None) -> R:
     begin = time.monotonic()
+    return interpret(verify_and_report(run_dir, master=master), seconds + time.monotonic() - begin)
+
+
+def _in_worker(verify: Callable[[], R]) -> R:
     try:
-        result = verify_and_report(run_dir, master=master)
+        return verify()
     except SparkEnded as error:
-        sys.stderr.write(f"{run_dir.name}: {error}\n")
+        sys.stderr.write(f"{error}\n")
         sys.stderr.flush()
         # Spark cannot be restarted within a process, so exit and let the queue start a new one.
         os._exit(1)
-    return interpret(result, seconds + time.monotonic() - begin)
 
 
 def _prepare_process() -> None:

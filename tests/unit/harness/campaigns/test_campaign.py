@@ -22,7 +22,7 @@ from harness.campaigns.shared.campaign import (
     runs_in,
 )
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
-from harness.campaigns.shared.verification_queue import VerificationQueue, _verify_in_worker
+from harness.campaigns.shared.verification_queue import VerificationQueue, _in_worker, _verify
 from harness.cluster.docker import cleanup
 from harness.core.errors import ClusterBroken, EnvironmentBroken, HealFailed, SparkEnded, UsageError
 from harness.host.owner import owner as own_identity
@@ -395,4 +395,4 @@ def test_a_verifier_exits_when_its_jvm_dies(
     monkeypatch.setattr(os, "_exit", sys.exit)
 
     with pytest.raises(SystemExit):
-        _verify_in_worker(RunDir(tmp_path), print, 7.0, None)
+        _in_worker(lambda: _verify(RunDir(tmp_path), print, 7.0, None))

@@ -98,10 +98,6 @@ def test_the_users_faults_are_not_replaced_by_a_follow_up():
     assert follow_ups(cells_after(search(faults="gc_pause"), 4, BUG)) == {}
 
 
-def test_a_search_of_a_client_follows_a_lead_only_in_its_seventh_run():
-    assert follow_ups(cells_after(search(client="librdkafka"), 8, BUG)) == {7: BUG.id}
-
-
 def test_a_follow_up_keeps_the_users_timing():
     cell = cells_after(search(hold="2s-2s", duration="40s"), 3, BUG)[2]
 

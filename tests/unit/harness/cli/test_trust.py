@@ -8,10 +8,15 @@ from dataclasses import fields
 
 import pytest
 
+from faults.own_command import OwnCommand
+from faults.scheduling.targets import AllBrokers
+from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.configuration.consent import _OF_FAULTS, needing_consent
 from harness.core.errors import EnvironmentBroken
 from harness.core.fault import FAULTS
+from harness.core.scenario import Step, step_json
 from harness.core.settings.record import RunSettings, Section, all_settings
+from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
@@ -187,7 +192,7 @@ def test_a_resumed_search_takes_no_command_from_its_folder(made, invoke, tmp_pat
     monkeypatch.setattr("harness.campaigns.search.campaign.run_campaign", stop)
     monkeypatch.setattr("harness.cli.search._failed_checks", lambda *_: ())
     monkeypatch.setattr("harness.provision.versions.reject_unknown_versions", lambda *_, **__: None)
-    words = ["search", "--seed", "1", "--client-cmd", "mine", "--resume"]
+    words = ["search", "--seed", "1", "--client-cmd", "mine", "--settings", "fixed", "--resume"]
     assert STARTED in invoke(*words[:-1])[2]
     (folder,) = (tmp_path / "runs").glob("*-search-*")
 
@@ -198,6 +203,40 @@ def test_a_resumed_search_takes_no_command_from_its_folder(made, invoke, tmp_pat
 
     assert STARTED in resumed_with("mine")
     assert '"planted", which you did not give' in resumed_with("planted")
+
+
+PLANTED = Step(at_s=1, fault=OwnCommand("planted", "x", "y"), target=AllBrokers(), hold_s=1)
+
+
+@pytest.mark.parametrize(
+    "planted",
+    [
+        {"choices": [["app_command", "planted"]]},
+        {"steps": [step_json(PLANTED)]},
+    ],
+)  # fmt: skip
+def test_resumed_lanes_take_no_command_from_their_folder(invoke, tmp_path, monkeypatch, planted):
+    def stop(*_, **__):
+        raise EnvironmentBroken(STARTED)
+
+    monkeypatch.setattr("harness.campaigns.lanes.campaign.ensure_client", stop)
+    monkeypatch.setattr(
+        "harness.campaigns.lanes.campaign.reject_unknown_versions", lambda *_, **__: 0
+    )
+    words = ["search", "--seed", "1", "--client-cmd", "mine", "--resume"]
+    assert STARTED in invoke(*words[:-1])[2]
+    (folder,) = (tmp_path / "runs").glob("*-search-*")
+
+    def resumed_with(**changes):
+        design = {"workload": "send_poll", "choices": [], "steps": [], **changes}
+        result = ScenarioResult(
+            settings={"number": 1, "seed": 1, "design": design}, verdict=Verdict.VALID, reasons=()
+        )
+        (folder / "runs.jsonl").write_text(json.dumps(result.document()) + "\n")
+        return invoke(*words)[2]
+
+    assert STARTED in resumed_with()
+    assert "which you did not give" in resumed_with(**planted)
 
 
 def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless():
@@ -217,6 +256,6 @@ def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless()
     unasked = {name for name in texts if not needing_consent(of_any(name))}
 
     assert unasked - {*_OF_FAULTS} == {
-        "agent_namespace", "api", "build", "kafka", "name", "only", "point", "service",
+        "agent_namespace", "api", "build", "chain", "kafka", "name", "only", "point", "service",
         "topic", "until", "value", "without", "workload_name",
     }  # fmt: skip

@@ -1,0 +1,84 @@
+"""Turns lanes that have ended into results, many of them in one Spark job."""
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from harness.campaigns.lanes.findings import Lane
+from harness.campaigns.shared.campaign import Cell, RunFailure
+from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
+from harness.campaigns.shared.single_run import RunResult, verify_and_report_all
+from harness.campaigns.shared.verification_queue import Interpret
+from harness.core.errors import KafkaChaosError
+from harness.core.hit import HIT_COUNT, LINKS
+from harness.core.scenario import Scenario
+from harness.journals.clients import STUCK_CLIENTS
+from harness.journals.faults import read_faults
+from harness.journals.run_dir import RunDir
+from harness.run.lanes.real_faults import REAL
+
+IS_THIN = "is_thin"
+"""Marks a lane that was only too short for its faults, so that another attempt would not help."""
+_OF_LENGTH = {"time-left-to-check", "membership-exercised"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Executed:
+    """A lane without a verdict. `name` is its folder, relative to the store."""
+
+    run_dir: RunDir
+    name: str
+    interpret: Interpret[ScenarioResult]
+    failed: ScenarioResult
+    seconds: float
+    ended_s: float
+    is_suspect: bool
+
+    @classmethod
+    def of(
+        cls, lane: Lane, scenario: Scenario, run_dir: RunDir, began_s: float, store: Path
+    ) -> "Executed":
+        healed = [fault for fault in read_faults(run_dir.path) if fault.healed_ns]
+        own = [f.details("heal") for f in healed if not f.id.startswith(REAL)]
+        counts = {
+            "faults": sum(each.get(LINKS, each.get(HIT_COUNT, 0)) for each in own),
+            "real_faults": len(healed) - len(own),
+        }
+        cell, now_s = _cell(lane, scenario, **counts), time.monotonic()
+        return cls(
+            run_dir=run_dir, name=str(run_dir.path.relative_to(store)), interpret=cell.interpret,
+            failed=cell.without_run(RunFailure(reason="", seconds=0.0)), seconds=now_s - began_s,
+            ended_s=now_s, is_suspect=bool(lane.again or STUCK_CLIENTS.read(run_dir.path)),
+        )  # fmt: skip
+
+    def verified(self, run: RunResult) -> ScenarioResult:
+        result = self.interpret(run, self.seconds)
+        failed = {name for name, rule in run.report.adequacy.items() if rule["reasons"]}
+        thin = {IS_THIN: True} if failed and failed <= _OF_LENGTH else {}
+        return replace(result, run=self.name, settings={**result.settings, **thin})
+
+    def unverified(self, error: object) -> ScenarioResult:
+        return replace(self.failed, reasons=(f"The lane could not be verified: {error}",))
+
+
+def not_run(
+    lane: Lane, scenario: Scenario, error: KafkaChaosError, *, is_stopped: bool
+) -> ScenarioResult:
+    reason = f"The lane could not be executed: {error}"
+    return _cell(lane, scenario).without_run(
+        RunFailure(reason=reason, seconds=0, stopped=is_stopped)
+    )
+
+
+def _cell(lane: Lane, scenario: Scenario, **counts: int) -> Cell[ScenarioResult]:
+    settings = {**lane.settings(), "flags": lane.design.flags(), **counts}
+    return scenario_cell(scenario, settings=settings, title="", seed=lane.seed, shares_cluster=True)
+
+
+def verify_lanes(lanes: Sequence[Executed], master: str | None) -> list[ScenarioResult]:
+    results = verify_and_report_all([each.run_dir for each in lanes], master=master)
+    return [
+        lane.unverified(result) if isinstance(result, KafkaChaosError) else lane.verified(result)
+        for lane, result in zip(lanes, results, strict=True)
+    ]

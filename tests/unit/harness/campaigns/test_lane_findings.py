@@ -1,0 +1,105 @@
+"""Findings are counted and shrunk. A function of a lane's design stands for a library's bug."""
+
+from pathlib import Path
+
+from faults.client_faults import ClientFaults
+from faults.scheduling.targets import AllBrokers
+from harness.campaigns.lanes.design import Design
+from harness.campaigns.lanes.findings import Lane, Outcome, findings_of
+from harness.campaigns.lanes.summary import LaneSummary
+from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
+from harness.campaigns.shared.scenario_result import ScenarioResult
+from harness.core.scenario import Step
+from harness.core.verdict import Verdict
+from verifiers.verdict.fingerprint import Fingerprint
+
+HANG = Fingerprint(anomaly="client-stuck", kind="send")
+CHOICES = {
+    "idempotence": False, "retries": 2, "linger_ms": 50.0, "compression": "gzip", "headers": 2,
+    "await_sends": True, "seek_s": 5.0, "consumer fetch.min.bytes": "1000", "rate_per_s": 5.0,
+}  # fmt: skip
+CHAIN = "reset drop@1 move error@2 outage:2 stall:1@1"
+NONE_KNOWN = AcceptedFindings()
+
+
+def lane(number=1, without=()):
+    step = Step(at_s=1, fault=ClientFaults(CHAIN), target=AllBrokers(), hold_s=5)
+    choices = {name: value for name, value in CHOICES.items() if name not in without}
+    design = Design(workload="send_poll", choices=choices, steps=(step,))
+    return Lane(number=number, seed=7, design=design)
+
+
+def outcome(lane, is_found, real_faults=0):
+    result = ScenarioResult(
+        settings=lane.settings() | {"real_faults": real_faults or int(lane.real == "some")},
+        verdict=Verdict.INVALID if is_found else Verdict.VALID, reasons=(),
+        fingerprints=(HANG,) * is_found, run=f"lane-{lane.number}-{lane.again}",
+    )  # fmt: skip
+    return Outcome(result)
+
+
+def shrunk(bug, outcomes=None):
+    outcomes = outcomes or [outcome(lane(), is_found=True)]
+    while trials := findings_of(outcomes, NONE_KNOWN)[0].next_trials():
+        outcomes += [outcome(each, bug(each)) for each in trials]
+    return outcomes, findings_of(outcomes, NONE_KNOWN)[0]
+
+
+def needs(*parts):
+    return lambda lane: set(parts) <= set(lane.design.parts)
+
+
+def test_a_finding_ends_as_one_line_with_what_it_needs():
+    outcomes, finding = shrunk(needs("idempotence", "await_sends", "drop"))
+
+    summary = LaneSummary(
+        seed=1, kafka="4.4.0", elapsed_s=1, results=[each.result for each in outcomes],
+        store=Path("runs"), findings=[finding], most_at_once=1,
+    )  # fmt: skip
+    *_, line, command = summary.lines()
+    assert line.startswith(
+        "  client-stuck(send) in 1 lane · --workload send_poll --idempotence off --await-sends on "
+        "· faults: drop · shown again by "
+    )
+    assert line.endswith("shows without imitated faults")
+    assert command == f"    kafka-chaos run --again runs/{finding.best.result.run}"
+    assert summary.verdict is Verdict.INVALID
+    assert len(finding.trials) <= 30
+
+
+def test_a_finding_that_needs_an_imitation_is_tried_with_real_faults():
+    _, only_imitated = shrunk(needs("move"))
+    _, also_real = shrunk(lambda lane: "move" in lane.design.parts or lane.real == "some")
+
+    assert (only_imitated.with_real_faults, also_real.with_real_faults) == (False, True)
+    assert also_real.best.lane.design.parts == ["move"]
+
+
+def test_a_finding_that_never_shows_again_stays_and_costs_two_rounds():
+    _, finding = shrunk(lambda _: False)
+
+    assert finding.best is finding.lanes[0]
+    assert {trial.lane.round for trial in finding.trials} == {1, 2}
+
+
+def test_a_lane_that_met_real_faults_is_repeated_with_them_if_it_does_not_fail_alone():
+    _, finding = shrunk(lambda lane: lane.real == "some", [outcome(lane(), True, real_faults=2)])
+
+    assert finding.best.lane.real == "some"
+
+
+def test_equal_findings_are_counted_and_one_without_the_needed_setting_is_another():
+    outcomes, _ = shrunk(needs("idempotence"))
+    outcomes += [outcome(lane(2, ["headers"]), True), outcome(lane(3, ["idempotence"]), True)]
+
+    findings = findings_of(outcomes, NONE_KNOWN)
+
+    assert [[each.lane.number for each in f.lanes] for f in findings] == [[1, 2], [3]]
+
+
+def test_a_known_finding_is_not_shrunk():
+    known = AcceptedFindings(entries=(Known(fingerprint=HANG.id, why="reported"),))
+
+    (finding,) = findings_of([outcome(lane(), is_found=True)], known)
+
+    assert (finding.is_known, finding.next_trials()) == (True, [])
