@@ -142,7 +142,7 @@ def test_a_lone_broker_without_an_id_runs_and_the_result_names_the_flag(tmp_path
 
     report = verdict_of(done, tmp_path, "app-missing")
     assert list(states(report).values()) == ["not tried", "failed"]
-    assert "use --brokers 3): group-coordinator-killed" in console_of(done)
+    assert "use --brokers 3 with replicated topics" in " ".join((done.stdout + done.stderr).split())
 
 
 @pytest.mark.nightly
