@@ -50,7 +50,8 @@ def test_every_fault_without_privileges_is_valid_from_outside(user, tmp_path):
     faults = ["pod_delete", "pod_evict", "broker_kill", "broker_pause", "volume_loss"]
     steps = [(name, LEADER, 8 if name == "broker_pause" else 1) for name in faults]
 
-    done, verdict = user.run(scenario(tmp_path, *steps), "--available-within", "20s")
+    # The third broker can take 20 s to follow a new leader, while the ISR is below its minimum.
+    done, verdict = user.run(scenario(tmp_path, *steps), "--available-within", "45s")
 
     assert (verdict["verdict"], confirmed(verdict)) == ("VALID", faults)
     assert "through a port forward" in done.stderr
