@@ -3,6 +3,7 @@
 import threading
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -12,9 +13,11 @@ from harness.cluster.protocol.admin import Admin
 from harness.cluster.protocol.metadata import MetadataSource, Watermark
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import Security
+from harness.core.errors import ClusterBroken, KafkaChaosError
 from harness.core.support.grouping import by_key
 from harness.core.view import Partition, PartitionState
 from harness.journals.replicas import REPLICA_LIMIT_BYTES
+from harness.journals.samples import ClockSample
 
 _TIMEOUT_S = 2.0
 
@@ -29,6 +32,7 @@ class SharedView:
     def __init__(self, cluster: KafkaCluster) -> None:
         self.cluster, self._admin = cluster, Admin(cluster.access)
         self.stable_ends: Mapping[Partition, Watermark] = {}
+        self.clock: ClockSample | None = None
         self._brokers = {
             b.node_id: cluster.metadata_of(b, timeout_s=_TIMEOUT_S) for b in cluster.brokers
         }
@@ -64,6 +68,9 @@ class SharedView:
     def poll_ends(self) -> None:
         led = [p for p, s in self._states.items() if p[0] in self._topics and s.leader is not None]
         self.stable_ends = self._admin.high_watermarks(led, stable=True)
+        if sample_clock := getattr(self.cluster, "sample_clock", None):
+            with suppress(KafkaChaosError):
+                self.clock = sample_clock()
 
     def await_poll(self, timeout_s: float) -> bool:
         """Wait for the result of a poll that begins after this call."""
@@ -150,6 +157,11 @@ class LaneCluster(OutsideCluster):
         """Sample none, because only checks of the cluster need them."""
         del partitions, timeout_s
         return {}
+
+    def sample_clock(self) -> ClockSample:
+        if self._view.clock is None:
+            raise ClusterBroken("The brokers' clock has not been read.")
+        return self._view.clock
 
     def log_ends(self, topic: str) -> dict[int, int]:
         marks = self.admin.high_watermarks(list(self._view.partitions(topic)))

@@ -99,7 +99,7 @@ _OF_CONSUMERS: Values = {
     "max.partition.fetch.bytes": (100, 1024),
     "max.poll.records": (1, 5),
     "auto.offset.reset": ("latest",),
-    "auto.commit.interval.ms": (100, 2000),
+    "auto.commit.interval.ms": (1000, 2500),
     "heartbeat.interval.ms": (300, 2000),
     "session.timeout.ms": (9000,),
     "max.poll.interval.ms": (30_000,),

@@ -29,8 +29,12 @@ SCENARIO = "lane"
 _OTHER_CLUSTERS = ("compose", "bootstrap", "kubernetes")
 _BASE = {
     "rate_per_s": 4.0, "consumer fetch.max.wait.ms": 500, "consumer max.poll.interval.ms": 20_000,
+    "consumer auto.commit.interval.ms": 400,
 }  # fmt: skip
-"""A light load, and a limit for a stuck member that fits into a lane."""
+"""A light load, and a limit for a stuck member that fits into a lane.
+
+Automatic commits must not come faster than the followers fetch, or they queue up without end.
+"""
 _SHARES = (0.1, 0.25, 0.4)
 """Each lane draws how likely it is to have any one setting."""
 _OFTEN = {
