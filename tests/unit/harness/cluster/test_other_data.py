@@ -145,7 +145,9 @@ def test_the_verifier_finds_the_same_failures_in_what_is_kept(tmp_path, layout):
 
 def test_the_verifier_reads_the_same_from_the_real_logs_that_are_kept(tmp_path):
     with tarfile.open(ROOT / "tests/stored_runs/fc66309e-valid.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        # Python 3.11.2 has no filters.
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)  # noqa: S202 (the archive is part of the repository)
     run = read_run(next(tmp_path.iterdir()))
     clock = BrokerClock.read(SAMPLES.read(run.path))
 

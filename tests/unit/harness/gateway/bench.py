@@ -214,7 +214,9 @@ class Bench:
         else:
             self.proxy.close()
         for writer in (*self._writers, *self.broker.writers):
-            writer.transport.abort()
+            # In Python 3.11.2, a TLS transport that was closed twice cannot be aborted.
+            with suppress(AttributeError):
+                writer.transport.abort()
             with suppress(OSError):
                 await writer.wait_closed()
 
