@@ -1,5 +1,7 @@
 """The scenario of the lanes of `kafka-chaos search --client`."""
 
+from collections.abc import Mapping
+
 from faults.client_faults import ClientFaults
 from faults.scheduling.targets import AllBrokers
 from harness.core.contract import Contract
@@ -7,11 +9,19 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.kafka.time_limits import short_limits
 from harness.core.scenario import Scenario, Step, scenario
 from harness.core.schedule import Script
+from harness.core.version import numbers
 from workloads.clients.group_config import short_sessions
 from workloads.send_poll import SendPoll
 
 _BATCHES = {"replica.fetch.min.bytes": "1000000", "replica.fetch.wait.max.ms": "120"}
 """Followers fetch the writes of all lanes together, which costs the brokers far less CPU time."""
+_AWAITS_MARKERS = {"add.partitions.to.txn.retry.backoff.max.ms": "900"}
+"""Markers then take longer than the default, and would use up a producer's few retries."""
+
+
+def _broker_config(cluster: ClusterSpec) -> Mapping[str, str]:
+    markers = _AWAITS_MARKERS if numbers(cluster.kafka) >= (4, 0) else {}
+    return {**short_limits(cluster), **short_sessions(cluster.kafka), **_BATCHES, **markers}
 
 
 @scenario("lane")
@@ -29,11 +39,7 @@ def lane() -> Scenario:
         cluster=ClusterSpec(samples_replicas=False),
         contract=Contract(),
         workload=SendPoll(producers=1, consumers=1, subscribers=0, rate_per_s=4),
-        broker_config=lambda cluster: {
-            **short_limits(cluster),
-            **short_sessions(cluster.kafka),
-            **_BATCHES,
-        },
+        broker_config=_broker_config,
         schedule=Script(script=tuple(steps)),
         duration_s=60,
     )

@@ -38,6 +38,8 @@ _SIZE_CHANGES = {"join": 1, "leave": -1, "crash": -1}
 _JSON_KEYS = {"join": "joined", "leave": "left", "crash": "killed"}
 _OPTIONAL_JSON_KEYS = {"freeze": "frozen", "restart": "restarted"}
 
+NO_MEMBER_LEFT = "No member of the group left or was killed. Use a longer run."
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MoveRecord:
@@ -153,7 +155,7 @@ class GroupRecord:
         """Return the reasons why the run is not VALID. The group-stuck checker covers lag."""
         reasons = [_unconfirmed(move) for move in self.moves if not move.seen]
         if self.churned and all(move.kind == "join" for move in self.moves):
-            reasons.append("No member of the group left or was killed. Use a longer run.")
+            reasons.append(NO_MEMBER_LEFT)
         if not self.processed:
             reasons.append(f"The group {self.name} processed nothing.")
         return reasons

@@ -17,10 +17,11 @@ from harness.journals.clients import STUCK_CLIENTS
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.run.lanes.real_faults import REAL
+from verifiers.run_folder.group import NO_MEMBER_LEFT
 
 IS_THIN = "is_thin"
 """Marks a lane that was only too short for its faults, so that another attempt would not help."""
-_OF_LENGTH = {"time-left-to-check", "membership-exercised"}
+_OF_LENGTH = ("time-left-to-check", "membership-exercised")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,8 +55,9 @@ class Executed:
 
     def verified(self, run: RunResult) -> ScenarioResult:
         result = self.interpret(run, self.seconds)
-        failed = {name for name, rule in run.report.adequacy.items() if rule["reasons"]}
-        thin = {IS_THIN: True} if failed and failed <= _OF_LENGTH else {}
+        excused = {text for name in _OF_LENGTH for text in run.report.adequacy[name]["reasons"]}
+        is_thin = result.doubts and set(result.doubts) <= {*excused, NO_MEMBER_LEFT}
+        thin = {IS_THIN: True} if is_thin else {}
         return replace(result, run=self.name, settings={**result.settings, **thin})
 
     def unverified(self, error: object) -> ScenarioResult:

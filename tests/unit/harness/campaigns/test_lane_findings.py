@@ -1,16 +1,21 @@
 """Findings are counted and shrunk. A function of a lane's design stands for a library's bug."""
 
 from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
 
 from faults.client_faults import ClientFaults
 from faults.scheduling.targets import AllBrokers
 from harness.campaigns.lanes.design import Design
 from harness.campaigns.lanes.findings import Lane, Outcome, findings_of
 from harness.campaigns.lanes.summary import LaneSummary
+from harness.campaigns.lanes.verification import IS_THIN, Executed
 from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.scenario import Step
 from harness.core.verdict import Verdict
+from verifiers.run_folder.group import NO_MEMBER_LEFT
 from verifiers.verdict.fingerprint import Fingerprint
 
 HANG = Fingerprint(anomaly="client-stuck", kind="send")
@@ -103,3 +108,29 @@ def test_a_known_finding_is_not_shrunk():
     (finding,) = findings_of([outcome(lane(), is_found=True)], known)
 
     assert (finding.is_known, finding.next_trials()) == (True, [])
+
+
+@pytest.mark.parametrize(
+    ("doubts", "is_thin"),
+    [
+        ((), False),
+        (("short",), True),
+        ((NO_MEMBER_LEFT, "short"), True),
+        (("short", "other"), False),
+    ],
+)
+def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubts, is_thin):
+    result = ScenarioResult(settings={}, verdict=Verdict.UNKNOWN, reasons=doubts)
+    lane = Executed(
+        run_dir=None, name="lane", interpret=lambda *_: result, failed=result, seconds=1,
+        ended_s=1, is_suspect=False,
+    )  # fmt: skip
+    adequacy = {
+        "time-left-to-check": {"reasons": ["short"]},
+        "membership-exercised": {"reasons": []},
+        "app-control": {"reasons": ["The run has no application."]},
+    }
+
+    verified = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
+
+    assert (IS_THIN in verified.settings) == is_thin
