@@ -5,14 +5,12 @@ from dataclasses import dataclass, replace
 from random import Random
 from typing import Any, ClassVar
 
-from faults.scheduling.targets import AllBrokers
 from faults.support.broker_errors import BrokerError, broker_errors
 from faults.support.chain_links import KINDS, Link, drawn_chain, links_of
-from faults.support.imitation import imitation_traits, rule_for_aliases, rule_in
+from faults.support.imitation import Imitation, imitation_traits, rule_for_aliases, rule_in
 from harness.core.cluster import Broker, Nodes
-from harness.core.deployment.spec import ClusterSpec
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
-from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import LINKS, Hit, hit_details
 from harness.core.kafka.apis import api_name
 from harness.core.scenario import Scenario, Step
@@ -26,7 +24,7 @@ def _retriable() -> list[BrokerError]:
 
 @fault("client_faults")
 @dataclass(frozen=True, slots=True)
-class ClientFaults:
+class ClientFaults(Imitation):
     """Inject a chain of small faults between the workload's clients and the brokers.
 
     Each [link](search.md#the-faults-of-a-lane) of the chain begins at a request. `drop` is a link,
@@ -45,10 +43,7 @@ class ClientFaults:
     """
 
     traits: ClassVar[FaultTraits] = imitation_traits()
-    own_target: ClassVar[Target] = AllBrokers()
     own_hold_s: ClassVar[float] = 10.0
-    min_gap_s: ClassVar[float] = 3.0
-    uses_aliases: ClassVar[bool] = True
     evidence_labels: ClassVar[EvidenceLabels] = {
         LINKS: EvidenceLabel("gateway journal", "{} links hit a client"),
     }
@@ -64,12 +59,6 @@ class ClientFaults:
             return step
         drawn = ClientFaults(drawn_chain(random, step.hold_s), random.randrange(1000))
         return replace(step, fault=drawn)
-
-    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
-        return cluster.behind_gateway()
-
-    def prepare(self, cluster: Nodes) -> None:
-        cluster.open_entrance(has_aliases=True)
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims

@@ -5,12 +5,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from faults.scheduling.targets import AllBrokers
-from faults.support.imitation import imitation_traits, rule_for_aliases, rule_in
+from faults.support.imitation import Imitation, imitation_traits, rule_for_aliases, rule_in
 from harness.core.cluster import Broker, Nodes
-from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.fault import Evidence, FaultTraits, fault
 from harness.core.hit import Hit, hit_details
 from harness.core.wait import occurs
 
@@ -20,7 +18,7 @@ _SINCE = "since_ns"
 
 @fault("client_outage")
 @dataclass(frozen=True, slots=True)
-class ClientOutage:
+class ClientOutage(Imitation):
     """Imitate a broker that stays down, or a partition that stays offline.
 
     After its hold, it lasts until every client has made progress or
@@ -41,9 +39,6 @@ class ClientOutage:
     """
 
     traits: ClassVar[FaultTraits] = imitation_traits(is_survivable=True)
-    own_target: ClassVar[Target] = AllBrokers()
-    min_gap_s: ClassVar[float] = 3.0
-    uses_aliases: ClassVar[bool] = True
 
     offline_partition: int | None = None
     alias: int = 0
@@ -51,12 +46,6 @@ class ClientOutage:
     def __post_init__(self) -> None:
         if (self.offline_partition or 0) < 0 or not 0 <= self.alias <= 2:
             raise UsageError("offline_partition must be 0 or more, and alias from 0 to 2.")
-
-    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
-        return cluster.behind_gateway()
-
-    def prepare(self, cluster: Nodes) -> None:
-        cluster.open_entrance(has_aliases=True)
 
     def inject(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims

@@ -1,14 +1,32 @@
 """What the faults share that imitate failures of brokers for a workload's clients."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
+from faults.scheduling.targets import AllBrokers
 from harness.core.cluster import Nodes
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, NotInjected
-from harness.core.fault import FaultTraits
+from harness.core.fault import FaultTraits, Target
 from harness.core.proxy_rule import GatewayRule
 
 _RULE = "rule"
+
+
+class Imitation:
+    """A fault for which the clients see each broker as several aliases of the gateway."""
+
+    __slots__ = ()
+
+    own_target: ClassVar[Target] = AllBrokers()
+    min_gap_s: ClassVar[float] = 3.0
+    uses_aliases: ClassVar[bool] = True
+
+    def adapt_cluster(self, cluster: ClusterSpec) -> ClusterSpec:
+        return cluster.behind_gateway()
+
+    def prepare(self, cluster: Nodes) -> None:
+        cluster.open_entrance(has_aliases=True)
 
 
 def imitation_traits(*, is_survivable: bool = False) -> FaultTraits:
