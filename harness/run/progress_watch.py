@@ -161,10 +161,11 @@ class ProgressWatch:
             tasks, {sample.process: sample.work for sample in samples}, now_s,
             lambda work: is_healthy and (is_settled or not work.group),
         )  # fmt: skip
-        self._context.neighbours.note(self, samples, is_suspect=bool(self._standstills.beyond(0.1)))
+        suspects = self._standstills.beyond(0.1)
+        self._context.neighbours.note(self, samples, is_suspect=bool(suspects))
         self._cpu_waits = {
             process: self._cpu_waits.get(process) or (now_s, cpu_waits_ns(clients[process].pid))
-            for process in self._standstills.beyond(0.1)
+            for process in suspects
         }
         for process, late in self._standstills.beyond(1.0).items():
             self._report(clients[process], late)

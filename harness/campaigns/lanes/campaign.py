@@ -37,7 +37,7 @@ from harness.core.errors import HealFailed, KafkaChaosError, NoSpace, UsageError
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, unreported_waits
 from harness.core.workload_hooks import workload_hooks
-from harness.journals.run_dir import SCHEMA, read_lines
+from harness.journals.run_dir import SCHEMA
 from harness.provision.agent_check import require_checks
 from harness.provision.client_packages import ensure_client
 from harness.provision.versions import reject_unknown_versions
@@ -140,10 +140,13 @@ class _Lanes:
     def __init__(self, search: LaneSearch, session: Session, folder: Path, begin_s: float) -> None:
         self._search, self._session, self._folder, self._begin_s = search, session, folder, begin_s
         self.end_s = begin_s + (session.budget_s or math.inf)
-        self._outcomes = [Outcome(ScenarioResult.read(d)) for d in read_lines(folder / RESULTS)]
-        stored = (search.designer.settings(each.lane.design) for each in self._outcomes)
-        reject_planted(folder, stored, search.designer.given)
-        _, self._journal = reopen(folder / RESULTS)
+        documents, self._journal = reopen(folder / RESULTS)
+        with ExitStack() as stack:
+            stack.callback(self._journal.close)
+            self._outcomes = [Outcome(ScenarioResult.read(each)) for each in documents]
+            stored = (search.designer.settings(each.lane.design) for each in self._outcomes)
+            reject_planted(folder, stored, search.designer.given)
+            stack.pop_all()
         self._earlier = frozenset(each.result.run for each in self._outcomes)
         self._number = max((each.lane.number for each in self._outcomes), default=0)
         self._waiting = deque[Lane]()
@@ -209,7 +212,7 @@ class _Lanes:
         if not gate.admits(stays=False):
             return None
         self._number += 1
-        random = Random(f"{search.seed}{self._session.shard.suffix}/{self._number}")  # noqa: S311
+        random = Random(f"{search.seed}{self._session.shard.suffix}/{self._number}")  # noqa: S311 (seeded)
         design = search.designer.draw(
             random, search.workloads[self._number % len(search.workloads)]
         )
