@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness.core.clients.library import ClientLibrary
 from harness.core.wait import occurs, wait_until
 from harness.provision.client_packages import ensure_client
-from kafka_chaos import BrokerKill, ResponseDelay, ResponseDrop, TopicSpec
+from kafka_chaos import BrokerKill, RequestHold, ResponseDelay, ResponseDrop, TopicSpec
 from workloads.clients.foreign_pipe import Pipe, to_text
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly, pytest.mark.chaos(brokers=1, scope="module")]
@@ -173,6 +173,41 @@ def test_kafka_python_is_unusable_after_one_end_txn_timeout(kafka_cluster, chaos
         assert "we are in an error state" in begin
     else:
         assert (commit, begin) == ("None", "None")
+
+
+GAP_IN_KAFKA_PYTHON = """
+import sys
+from kafka import KafkaProducer
+servers, topic = sys.argv[1:]
+producer = KafkaProducer(bootstrap_servers=servers, transactional_id=topic, retries=1)
+producer.init_transactions()
+producer.begin_transaction()
+producer.send(topic, b"first").get(60)
+input("written\\n")
+producer.send(topic, b"second")
+producer.flush()
+producer.abort_transaction()
+producer.begin_transaction()
+third = producer.send(topic, b"third")
+producer.commit_transaction()
+print(type(third.exception).__name__)
+"""
+
+
+@pytest.mark.parametrize(
+    ("attempts", "error"),
+    [(2, "OutOfOrderSequenceNumberError"), (1, "NoneType")],
+    ids=["finding 70", "control"],
+)
+def test_kafka_python_commits_after_an_epoch_bump(kafka_cluster, chaos, attempts, error):
+    topic, python = new_topic(kafka_cluster), adapter("kafka-python:3.0.13")[:3]
+    command = [*python, "-c", GAP_IN_KAFKA_PYTHON, kafka_cluster.bootstrap, topic]
+    hold = RequestHold("Produce", every=1, limit=attempts, ms=60_000)
+
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as run:
+        assert run.stdout.readline() == "written\n"
+        with chaos(hold, kafka_cluster.brokers[0], hold_s=120):
+            assert run.communicate("\n", timeout=120)[0].strip() == error
 
 
 @pytest.mark.chaos(brokers=3)

@@ -864,6 +864,10 @@ def lookup_failed(at_s=50, error="KafkaConnectionError"):
     )
 
 
+def not_refreshed(error="[Errno 104] Connection reset by peer"):
+    return f"1970-01-01 00:00:12,163 kafka.cluster Metadata refresh: failed {error}\n"
+
+
 def not_ready(at_s=12, node="coordinator-2"):
     return (
         f"1970-01-01 00:00:{at_s:02},163 kafka.producer.sender Going to back off and retry: "
@@ -957,9 +961,24 @@ LIBRARY_CASES = [
      Case("torn-transaction(explained)", one(txn=2, type="ok"), client="kafka-python:3.0.13",
           failed=(rejected(at_s=82, error="_TIMED_OUT"),)),
      [*({"failed": (other,)}
-        for other in (rejected(at_s=82), rejected(at_s=80, error="_TIMED_OUT"),
+        for other in (rejected(at_s=80, error="_TIMED_OUT"),
                       rejected(4, at_s=82, error="_TIMED_OUT"),
                       rejected(client=3, at_s=82, error="_TIMED_OUT"))),
+      {"violations": one(txn=2, type="info")}, {"client": "java:4.4.0"}]),
+    ("finding-58",
+     Case("torn-transaction(decided)", one(txn=2, type="ok"), client="kafka-python:3.0.13",
+          failed=(rejected(at_s=82, error="NOT_LEADER_FOR_PARTITION"),)),
+     [{"failed": (rejected(at_s=82, error="MESSAGE_TOO_LARGE"),)}]),
+    ("finding-69",
+     Case("client-stuck(poll)", one(), client="kafka-python:3.0.13", last_words=not_refreshed()),
+     [{"last_words": not_refreshed("KafkaConnectionError: 104")}, {"client": "aiokafka:0.15.0"},
+      {"violations": one(at_s=10)}]),
+    ("finding-70",
+     Case("torn-transaction(decided)", one(txn=2, type="ok"), client="kafka-python:3.0.13",
+          failed=(rejected(4, at_s=82),)),
+     [*({"failed": (other,)}
+        for other in (rejected(at_s=80), rejected(client=3, at_s=82),
+                      rejected(4, at_s=82, error="_TIMED_OUT"))),
       {"violations": one(txn=2, type="info")}, {"client": "java:4.4.0"}]),
     ("kafkajs-598",
      Case("client-stuck(send)", one(partitions="1,4"), client="kafkajs:2.2.4",

@@ -591,4 +591,20 @@ CURRENT_DEFECTS = (
         without_end={"client-stuck": OWN_EVIDENCE},
         without_place={"client-stuck": OWN_EVIDENCE},
     ),
+    Defect(
+        id="finding-69",
+        finding=69,
+        title="A reset TLS connection ends kafka-python's metadata refreshes",
+        advice='Create a new client if it logs "Metadata refresh: failed [Errno".',
+        signs={"client-stuck": libraries.metadata_loop_had_ended},
+    ),
+    Defect(
+        id="finding-70",
+        finding=70,
+        title="kafka-python reports a commit for a transaction that its epoch bump has aborted",
+        advice="Call flush() and check the future of every send before the commit.",
+        signs=dict.fromkeys(
+            ("lost-write(aborted)", "torn-transaction"), libraries.bump_ended_transaction
+        ),
+    ),
 )

@@ -374,10 +374,11 @@ def not_checked(record: RunRecord) -> list[str]:
         # The reasons for UNKNOWN name the others.
         if is_left_out or report.verdict is not Verdict.UNKNOWN
     ]
-    if not record.cluster.is_judged:
-        subject = "clients" if record.cluster.is_shared else "program"
+    if record.cluster.is_shared:
+        lines.append("The verdict is on the clients. The cluster was not judged.")
+    elif not record.cluster.is_judged:
         lines.append(
-            f"The verdict is on the {subject}. The cluster was not judged, and its disks and logs "
+            "The verdict is on the program. The cluster was not judged, and its disks and logs "
             "were not read."
         )
     elif record.cluster.backend.manages_pods:

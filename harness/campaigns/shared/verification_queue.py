@@ -140,7 +140,11 @@ class VerificationQueue(Generic[T, R]):
 
 def _verify(run_dir: RunDir, interpret: Interpret[R], seconds: float, master: str | None) -> R:
     begin = time.monotonic()
-    return interpret(verify_and_report(run_dir, master=master), seconds + time.monotonic() - begin)
+    try:
+        result = verify_and_report(run_dir, master=master)
+    except SparkEnded as error:
+        raise SparkEnded(f"{run_dir.name}: {error}") from error
+    return interpret(result, seconds + time.monotonic() - begin)
 
 
 def _in_worker(verify: Callable[[], R]) -> R:

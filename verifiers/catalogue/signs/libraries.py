@@ -1,6 +1,7 @@
 """Defects of aiokafka, kafka-python and KafkaJS."""
 
 from bisect import bisect_right
+from collections.abc import Sequence
 from itertools import pairwise
 from operator import itemgetter
 from typing import Any, NamedTuple
@@ -48,6 +49,8 @@ _OUT_OF_ORDER = "OUT_OF_ORDER_SEQUENCE_NUMBER"
 _SEQUENCE_ERRORS = (_OUT_OF_ORDER, "UNKNOWN_PRODUCER_ID")
 _DROPPED = "Going to back off and retry: KafkaConnectionError: Node coordinator-"
 _LEADERLESS = ("LEADER_NOT_AVAILABLE", "NOT_LEADER")
+_RETRIABLE = (*_LEADERLESS, "_TIMED_OUT", "_TRANSPORT", "NOT_ENOUGH_REPLICAS", "KAFKA_STORAGE")
+_REFRESH_FAILED = "Metadata refresh: failed [Errno "
 _LOOKUP_FAILED = "FindCoordinator Request failed: KafkaConnectionError"
 _NO_COORDINATOR = "Failed to find group coordinator"
 _LOADING_NS = 10 * SECOND_NS
@@ -157,17 +160,37 @@ def request_was_dropped(evidence: RunEvidence, violation: ViolationExample) -> E
     return first(between(lines, since_ns, violation.time_ns))
 
 
-def batch_had_expired(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
-    """The send to the partition timed out before the commit of its transaction returned."""
-    is_own = evidence.client == "kafka-python" and violation.detail.get("type") == "ok"
-    if not is_own or (txn := transaction_of(evidence, violation)) is None:
+def metadata_loop_had_ended(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A refresh had failed with an OSError, after which the client never refreshes again."""
+    if evidence.client != "kafka-python" or violation.time_ns is None:
         return None
-    return first(
-        send
-        for send in failed_sends(evidence, txn.process, "_TIMED_OUT")
-        if txn.from_ns < send.at_ns <= txn.to_ns
-        if send.text == f"{violation.topic}-{violation.partition}"
-    )
+    lines = clients_logged(evidence, _REFRESH_FAILED, violation.process)
+    return first(between(lines, evidence.began_ns, violation.time_ns))
+
+
+def batch_had_expired(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """The send to the partition ran out of time or retries before its commit returned."""
+    if violation.detail.get("type") != "ok":
+        return None
+    sends = _failed_in_transaction(evidence, violation, _RETRIABLE)
+    return first(send for send in sends if send.text == f"{violation.topic}-{violation.partition}")
+
+
+def bump_ended_transaction(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
+    """A send of the transaction, to any partition, got an error that makes it bump its epoch."""
+    if violation.detail.get("type", "ok") != "ok":
+        return None
+    return first(_failed_in_transaction(evidence, violation, _SEQUENCE_ERRORS))
+
+
+def _failed_in_transaction(
+    evidence: RunEvidence, violation: ViolationExample, errors: Sequence[str]
+) -> list[Event]:
+    txn = transaction_of(evidence, violation) if evidence.client == "kafka-python" else None
+    if txn is None:
+        return []
+    sends = (send for error in errors for send in failed_sends(evidence, txn.process, error))
+    return [send for send in sends if txn.from_ns < send.at_ns <= txn.to_ns]
 
 
 def fetched_from_two_leaders(evidence: RunEvidence, violation: ViolationExample) -> Event | None:
