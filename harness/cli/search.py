@@ -25,7 +25,7 @@ from harness.configuration.gaps import gap_lines
 from harness.configuration.stated_contract import source_lines, stated_settings
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
-from harness.core.settings.record import RunSettings
+from harness.core.settings.record import SCHEDULE_FIELDS, RunSettings
 from harness.core.support.progress import Say
 from harness.core.workload import WORKLOADS
 
@@ -152,6 +152,7 @@ def search(
     ) as session:  # fmt: skip
         has_lanes = given.has("client", "client_cmd") and given.workload_name in (None, *LOADS)
         has_lanes &= settings == "drawn" and chooses_faults(given)
+        has_lanes &= not (given.has(*SCHEDULE_FIELDS) or given.get("coverage"))
         summary = with_own_default_kafka(session, start_lanes if has_lanes else start)
     console.print_lines(summary.lines())
     end(session, summary.document(), summary.verdict.exit_code, as_json=as_json)

@@ -2,6 +2,8 @@
 
 import json
 import math
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -15,12 +17,14 @@ from faults.scheduling.targets import AllBrokers, RandomBroker
 from harness.campaigns.lanes.design import Design, Designer
 from harness.campaigns.lanes.findings import Lane
 from harness.campaigns.lanes.verification import Executed, verify_lanes
+from harness.campaigns.shared.campaign import runs_in
 from harness.cluster.pool import open_cluster, remove
 from harness.configuration.configure import configure, with_topic
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.scenario import Step
 from harness.core.settings.record import settings
 from harness.core.verdict import Verdict
+from harness.core.wait import wait_until
 from harness.run.lanes.host import hosting
 from tests.suites.test_search_shards import command
 
@@ -72,9 +76,22 @@ def test_lanes_share_a_cluster_and_its_real_faults_and_one_job_verifies_them(tmp
 
 
 @pytest.mark.nightly
-def test_a_search_keeps_starting_lanes_with_other_settings(tmp_path):
-    summary, _ = search(tmp_path, "--client librdkafka --budget 4m --jobs 3")
+def test_a_killed_search_is_resumed_and_loses_no_lane(tmp_path):
+    flags = "--client librdkafka --jobs 3"
+    words = [sys.executable, "-m", "kafka_chaos", "search", "--seed", "1", *flags.split()]
 
+    def executed():
+        return {run for folder in tmp_path.glob("runs/*-search-1") for run in runs_in(folder)}
+
+    with subprocess.Popen(words, cwd=tmp_path) as killed:
+        try:
+            wait_until(executed, timeout_s=300, what="a lane that has ended")
+        finally:
+            killed.kill()
+    earlier = executed()
+    summary, _ = search(tmp_path, f"{flags} --budget 2m --resume")
+
+    assert earlier < {lane["run"] for lane in summary["runs"]}
     assert summary["configurations"] > summary["most_at_once"] == 3
     assert summary["faults"] > 30
     assert "VALID" in {lane["verdict"] for lane in summary["runs"]}

@@ -4,7 +4,7 @@ import math
 import secrets
 import time
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass, replace
@@ -12,6 +12,7 @@ from functools import partial
 from itertools import cycle
 from pathlib import Path
 from random import Random
+from typing import Any
 
 from faults.broker_kill import BrokerKill
 from faults.operations.burst import Burst
@@ -21,10 +22,17 @@ from harness.campaigns.lanes.cpu_room import CpuRoom
 from harness.campaigns.lanes.design import Design, Designer
 from harness.campaigns.lanes.findings import Finding, Lane, Outcome, findings_of
 from harness.campaigns.lanes.summary import LaneSummary
-from harness.campaigns.lanes.verification import IS_THIN, Executed, not_run, verify_lanes
+from harness.campaigns.lanes.verification import Executed, not_run, verify_lanes
 from harness.campaigns.search.summary import newly_shown_by
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.campaigns.shared.campaign import RESULTS, Session, open_folder, owning_folder, reopen
+from harness.campaigns.shared.campaign import (
+    EXECUTED,
+    RESULTS,
+    Session,
+    open_folder,
+    owning_folder,
+    reopen,
+)
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.planted import reject_planted
 from harness.campaigns.shared.scenario_result import ScenarioResult
@@ -37,7 +45,7 @@ from harness.core.errors import HealFailed, KafkaChaosError, NoSpace, UsageError
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, unreported_waits
 from harness.core.workload_hooks import workload_hooks
-from harness.journals.run_dir import SCHEMA
+from harness.journals.run_dir import SCHEMA, RunDir
 from harness.provision.agent_check import require_checks
 from harness.provision.client_packages import ensure_client
 from harness.provision.versions import reject_unknown_versions
@@ -112,10 +120,10 @@ def run_lanes(search: LaneSearch, session: Session) -> LaneSummary:
                 lanes.run(host)
         session.progress.phase("verify")
         lanes.verify(leave=0)
-        if isinstance(host.failure, HealFailed):
-            raise host.failure
-        if host.failure:
+        if isinstance(host.failure, KafkaChaosError) and not isinstance(host.failure, HealFailed):
             say(f"The search ends early. {host.failure}")
+        elif host.failure:
+            raise host.failure
         is_complete = not (host.failure or session.stop.is_set())
         summary = lanes.summarize(CampaignState.ENDED if is_complete else CampaignState.STOPPED)
     say(f"search summary: {folder}")
@@ -140,15 +148,18 @@ class _Lanes:
     def __init__(self, search: LaneSearch, session: Session, folder: Path, begin_s: float) -> None:
         self._search, self._session, self._folder, self._begin_s = search, session, folder, begin_s
         self.end_s = begin_s + (session.budget_s or math.inf)
-        documents, self._journal = reopen(folder / RESULTS)
         with ExitStack() as stack:
+            documents, self._journal = reopen(folder / RESULTS)
             stack.callback(self._journal.close)
+            executed, self._executed_journal = reopen(folder / EXECUTED)
+            stack.callback(self._executed_journal.close)
             self._outcomes = [Outcome(ScenarioResult.read(each)) for each in documents]
-            stored = (search.designer.settings(each.lane.design) for each in self._outcomes)
+            lanes = [Lane.read(each["settings"]) for each in (*documents, *executed)]
+            stored = (search.designer.settings(lane.design) for lane in lanes)
             reject_planted(folder, stored, search.designer.given)
-            stack.pop_all()
+            self._journals = stack.pop_all()
         self._earlier = frozenset(each.result.run for each in self._outcomes)
-        self._number = max((each.lane.number for each in self._outcomes), default=0)
+        self._number, self._started = max((lane.number for lane in lanes), default=0), 0
         self._waiting = deque[Lane]()
         self._running: dict[Future[Executed | ScenarioResult], Lane] = {}
         self._unverified: list[Executed] = []
@@ -158,6 +169,22 @@ class _Lanes:
         self._job_began_s = 0.0
         self._findings: list[Finding] = []
         self._most_at_once, self._token = 0, secrets.token_hex(2)
+        self._resume(executed)
+
+    def _resume(self, executed: Sequence[Mapping[str, Any]]) -> None:
+        """Queue the lanes that have no verdict, and plan those that need another attempt."""
+        store = self._folder.parent
+        latest = {each.lane.number: each for each in self._outcomes if not each.lane.again}
+        for line in executed:
+            path, lane = store / line["run"], Lane.read(line["settings"])
+            if line["run"] not in self._earlier and path.is_dir():
+                scenario = self._search.designer.scenario(lane.design)
+                ended = Executed.of(lane, scenario, RunDir.open(path), line["seconds"], store)
+                self._unverified.append(ended)
+                self._open.append(lane)
+                latest.pop(0 if lane.again else lane.number, None)
+        attempts = (each.next_attempt(self._search.known) for each in latest.values())
+        self._plan([lane for lane in attempts if lane])
         self._plan_trials()
 
     def run(self, host: LaneHost) -> None:
@@ -170,6 +197,7 @@ class _Lanes:
                     has_room |= len(self._running) < _FEWEST_LANES
                     if has_room and self._may_start(host) and (lane := self._next(host)):
                         self._running[threads.submit(self._execute, host, lane)] = lane
+                        self._started += 1
                         room.take()
                     self._most_at_once = max(self._most_at_once, len(self._running))
                     self._collect()
@@ -184,8 +212,8 @@ class _Lanes:
                 host.stop.set()
 
     def _may_start(self, host: LaneHost) -> bool:
-        has_time = time.monotonic() < self.end_s - _LAST_START_S or not self._number
-        return has_time and not host.stop.is_set()
+        has_time = time.monotonic() < self.end_s - _LAST_START_S
+        return (has_time or self._started < len(self._search.workloads)) and not host.stop.is_set()
 
     def _is_over(self) -> bool:
         search, results = self._search, [each.result for each in self._outcomes]
@@ -227,18 +255,19 @@ class _Lanes:
         try:
             run_dir = host.execute(
                 with_topic(scenario, topic), lane.seed, self._folder / "lanes", real=lane.real,
-                deadline_s=self.end_s + _OVERTIME_S,
+                deadline_s=max(self.end_s, began_s + _LAST_START_S) + _OVERTIME_S,
             )  # fmt: skip
         except (NoSpace, HealFailed):
             raise
         except KafkaChaosError as error:
             return not_run(lane, scenario, error, is_stopped=host.stop.is_set())
-        return Executed.of(lane, scenario, run_dir, began_s, self._folder.parent)
+        return Executed.of(lane, scenario, run_dir, time.monotonic() - began_s, self._folder.parent)
 
     def _collect(self) -> None:
         for future in [each for each in self._running if each.done()]:
             del self._running[future]
             if isinstance(ended := future.result(), Executed):
+                self._executed_journal.append(ended.document(), sync=True)
                 self._unverified.append(ended)
             else:
                 self._record([ended])
@@ -269,9 +298,9 @@ class _Lanes:
             self._outcomes.append(outcome)
             self._journal.append(outcome.result.document())
             self._open = [each for each in self._open if _key(each) != _key(lane)]
-            is_last = lane.again or lane.is_retry or IS_THIN in outcome.result.settings
-            if known.lacks_evidence(outcome.result) and not is_last:
-                self._plan([replace(lane, is_retry=True)])
+            # A lane that could not be executed twice waits for a resume.
+            if not lane.is_retry and (attempt := outcome.next_attempt(known)):
+                self._plan([attempt])
         self._plan_trials()
         for finding in (each for each in self._findings if each.name not in listed):
             self._session.progress.say(f"lane {finding.lanes[0].lane.number}: {finding.name}")
@@ -307,14 +336,14 @@ class _Lanes:
             seed=self._search.seed, kafka=next((r.kafka for r in results), ""), results=results,
             elapsed_s=time.monotonic() - self._begin_s, earlier=self._earlier, state=state,
             known=self._search.known, store=self._session.store, findings=self._findings,
-            most_at_once=self._most_at_once,
+            most_at_once=self._most_at_once, workloads=self._search.workloads,
         )  # fmt: skip
         summary.write(self._folder)
         return summary
 
     def close(self) -> None:
         self._queue.close()
-        self._journal.close()
+        self._journals.close()
 
 
 def _key(lane: Lane) -> tuple[int, int, bool]:

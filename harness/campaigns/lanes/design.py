@@ -27,8 +27,9 @@ from harness.parsers.client_overrides import Side, parse_overrides
 
 SCENARIO = "lane"
 _OTHER_CLUSTERS = ("compose", "bootstrap", "kubernetes")
+_SESSION, _MAX_POLL = "session.timeout.ms", "consumer max.poll.interval.ms"
 _BASE = {
-    "rate_per_s": 4.0, "consumer fetch.max.wait.ms": 500, "consumer max.poll.interval.ms": 20_000,
+    "rate_per_s": 4.0, "consumer fetch.max.wait.ms": 500, _MAX_POLL: 20_000,
     "consumer auto.commit.interval.ms": 400,
 }  # fmt: skip
 """A light load, and a limit for a stuck member that fits into a lane.
@@ -132,6 +133,8 @@ class Designer:
         )  # fmt: skip
         unnamed = {n: value for n, value in values.items() if n not in BY_FIELD and " " not in n}
         given = with_producer_keys(self.given).without("scenario", "workload_name")
+        of_user = parse_overrides("consumer", given.get("consumer_config") or ())
+        values[_MAX_POLL] = max(int(values[_MAX_POLL]), int(of_user.get(_SESSION, 0)))
         merged = with_workload_fields(own, unnamed) | given
         for side in get_args(Side):
             keys = (name.partition(" ") for name in values if name.startswith(f"{side} "))

@@ -1,7 +1,7 @@
 """Count the lanes that found the same, and choose the trials that repeat and shrink a finding."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
@@ -14,6 +14,8 @@ from harness.journals.clients import OUTAGES
 from harness.run.lanes.host import Real
 from verifiers.verdict.fingerprint import Fingerprint
 
+IS_THIN = "is_thin"
+"""Marks a lane that was only too short for its faults, so that another attempt would not help."""
 _AT_ONCE, _ROUNDS, _REPEATS = 6, 6, 2
 
 
@@ -34,6 +36,14 @@ class Lane:
     real: Real = "any"
     is_retry: bool = False
 
+    @classmethod
+    def read(cls, settings: Mapping[str, Any]) -> "Lane":
+        return cls(
+            number=settings["number"], seed=settings["seed"], is_retry=RETRY in settings,
+            design=Design.read(settings["design"]), again=settings.get(AGAIN, 0),
+            round=settings.get("round", 0), real=settings.get("real", "any"),
+        )  # fmt: skip
+
     def settings(self) -> dict[str, Any]:
         """Return its part of a line of runs.jsonl."""
         trial = {AGAIN: self.again, "round": self.round, "real": self.real} if self.again else {}
@@ -49,12 +59,18 @@ class Outcome:
 
     @cached_property
     def lane(self) -> Lane:
-        own = self.result.settings
-        return Lane(
-            number=own["number"], seed=own["seed"], design=Design.read(own["design"]),
-            again=own.get(AGAIN, 0), round=own.get("round", 0), real=own.get("real", "any"),
-            is_retry=RETRY in own,
-        )  # fmt: skip
+        return Lane.read(self.result.settings)
+
+    def next_attempt(self, known: AcceptedFindings) -> Lane | None:
+        """Return the lane again if it was stopped, or if another attempt may be conclusive."""
+        lane, result = self.lane, self.result
+        if lane.again or not (result.is_inconclusive_stop or known.lacks_evidence(result)):
+            return None
+        if result.stopped:
+            return lane
+        # One that was not executed stays a gap until it is.
+        is_last = IS_THIN in result.settings or (lane.is_retry and result.run)
+        return None if is_last else replace(lane, is_retry=True)
 
     @property
     def met_real_faults(self) -> bool:

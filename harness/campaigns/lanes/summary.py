@@ -9,6 +9,7 @@ from typing import Any
 from harness.campaigns.lanes.findings import Finding
 from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.pages import render
+from harness.core.verdict import Verdict
 from harness.journals.run_dir import canonical_json, write_atomically
 
 _REAL = {
@@ -25,6 +26,16 @@ class LaneSummary(SearchSummary):
     store: Path
     findings: Sequence[Finding]
     most_at_once: int
+    workloads: Sequence[str]
+
+    def gaps(self) -> list[str]:
+        ended = (each for each in self.results if each.run and not each.stopped)
+        conclusive = {r.workload for r in ended if self.known.verdict(r) is not Verdict.UNKNOWN}
+        return SearchSummary.gaps(self) + [
+            f"No lane of {name} was conclusive. Use a longer --budget or --duration."
+            for name in self.workloads
+            if name not in conclusive
+        ]
 
     @property
     def configurations(self) -> int:
@@ -42,8 +53,10 @@ class LaneSummary(SearchSummary):
     @property
     def figures(self) -> str:
         trials = len(self.results) - len(self.firsts)
+        real = sum(bool(each.settings.get("real_faults")) for each in self.firsts)
         texts = (
             f"{len(self.firsts):,} lanes on Kafka {self.kafka}, up to {self.most_at_once} at once",
+            f"{real:,} with real faults",
             f"{trials:,} more to repeat and shrink findings" * bool(trials),
             f"{self.configurations:,} configurations",
             f"{self.confirmed_faults:,} confirmed faults",

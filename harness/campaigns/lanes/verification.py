@@ -4,8 +4,9 @@ import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
-from harness.campaigns.lanes.findings import Lane
+from harness.campaigns.lanes.findings import IS_THIN, Lane
 from harness.campaigns.shared.campaign import Cell, RunFailure
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.single_run import RunResult, verify_and_report_all
@@ -13,15 +14,14 @@ from harness.campaigns.shared.verification_queue import Interpret
 from harness.core.errors import KafkaChaosError
 from harness.core.hit import HIT_COUNT, LINKS
 from harness.core.scenario import Scenario
+from harness.core.settings.record import FORMAT
 from harness.journals.clients import STUCK_CLIENTS
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.run.lanes.real_faults import REAL
 from verifiers.run_folder.group import NO_MEMBER_LEFT
 
-IS_THIN = "is_thin"
-"""Marks a lane that was only too short for its faults, so that another attempt would not help."""
-_OF_LENGTH = ("time-left-to-check", "membership-exercised")
+_OF_LENGTH, _LOAD = ("time-left-to-check", "membership-exercised"), "load-met-damage"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,7 +38,7 @@ class Executed:
 
     @classmethod
     def of(
-        cls, lane: Lane, scenario: Scenario, run_dir: RunDir, began_s: float, store: Path
+        cls, lane: Lane, scenario: Scenario, run_dir: RunDir, seconds: float, store: Path
     ) -> "Executed":
         healed = [fault for fault in read_faults(run_dir.path) if fault.healed_ns]
         own = [f.details("heal") for f in healed if not f.id.startswith(REAL)]
@@ -46,16 +46,25 @@ class Executed:
             "faults": sum(each.get(LINKS, each.get(HIT_COUNT, 0)) for each in own),
             "real_faults": len(healed) - len(own),
         }
-        cell, now_s = _cell(lane, scenario, **counts), time.monotonic()
+        cell = _cell(lane, scenario, **counts)
         return cls(
             run_dir=run_dir, name=str(run_dir.path.relative_to(store)), interpret=cell.interpret,
-            failed=cell.without_run(RunFailure(reason="", seconds=0.0)), seconds=now_s - began_s,
-            ended_s=now_s, is_suspect=bool(lane.again or STUCK_CLIENTS.read(run_dir.path)),
+            failed=cell.without_run(RunFailure(reason="", seconds=0.0)), seconds=seconds,
+            ended_s=time.monotonic(),
+            is_suspect=bool(lane.again or STUCK_CLIENTS.read(run_dir.path)),
         )  # fmt: skip
+
+    def document(self) -> dict[str, Any]:
+        """Return its line of made.jsonl."""
+        settings, seconds = self.failed.settings, round(self.seconds, 1)
+        return {"format": FORMAT, "settings": settings, "run": self.name, "seconds": seconds}
 
     def verified(self, run: RunResult) -> ScenarioResult:
         result = self.interpret(run, self.seconds)
-        excused = {text for name in _OF_LENGTH for text in run.report.adequacy[name]["reasons"]}
+        rules, load = run.report.adequacy, run.report.adequacy[_LOAD]
+        # With short timeouts, a lane's own faults can leave it few acknowledged records.
+        names = (*_OF_LENGTH, *[_LOAD] * bool(load["figures"].get("acked_after_healing")))
+        excused = {text for name in names for text in rules[name]["reasons"]}
         is_thin = result.doubts and set(result.doubts) <= {*excused, NO_MEMBER_LEFT}
         thin = {IS_THIN: True} if is_thin else {}
         return replace(result, run=self.name, settings={**result.settings, **thin})

@@ -10,10 +10,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from harness.campaigns.shared.campaign import runs_in
 from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
 from harness.host.owner import is_owned
-from harness.journals.run_dir import RunDir, read_lines
+from harness.journals.run_dir import RunDir
 from harness.journals.run_info import salvage_info
 from harness.journals.verdict import stored_verdict_name
 from harness.parsers.size import size_text
@@ -161,7 +162,8 @@ def _runs_of(store: Path) -> Iterator[StoredRun]:
     if not store.is_dir():
         return
     busy = frozenset(_runs_of_live_campaigns(store))
-    for folder in store.iterdir():
+    lanes = (each for each in store.resolve().glob("*-search-*/lanes/*") if each == each.resolve())
+    for folder in (*store.iterdir(), *lanes):
         began = None if folder.is_symlink() or not folder.is_dir() else _start_time(folder)
         if began is not None:
             yield StoredRun(
@@ -204,9 +206,7 @@ def _runs_of_live_campaigns(store: Path) -> Iterator[str]:
     for owner_file in store.glob("*/owner"):
         if is_owned(owner_file):
             try:
-                yield from (
-                    str(line.get("run")) for line in read_lines(owner_file.parent / "made.jsonl")
-                )
+                yield from (Path(name).name for name in runs_in(owner_file.parent))
             except HistoryUnreadable:
                 continue
 

@@ -122,10 +122,11 @@ class AcceptedFindings:
         settled = {_plan_of(r) for r in ended if r.run and self.verdict(r) is Verdict.VALID}
         lacking = [r for r in ended if self.lacks_evidence(r) and _plan_of(r) not in settled]
         gaps = undecided_gaps(results)
-        if 2 * len(lacking) > len(ended) or any(RETRY in r.settings or not r.run for r in lacking):
+        unexcused = [r for r in lacking if RETRY in r.settings or not r.run]
+        if unexcused or 2 * len(lacking) > len(ended):
             gaps.append(
                 f"The search is inconclusive: {len(lacking):,} of {len(ended):,} runs lack "
-                f"evidence. The last: {' '.join(lacking[-1].doubts[:1])}"
+                f"evidence. The last: {' '.join((unexcused or lacking)[-1].doubts[:1])}"
             )
         return gaps
 

@@ -13,7 +13,6 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.lane_cluster import LaneCluster, SharedView
 from harness.cluster.pool import ClusterPool
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import KafkaChaosError
 from harness.core.scenario import Scenario, Step, step_json
 from harness.core.support.progress import Say
 from harness.core.wait import StopOf
@@ -50,7 +49,7 @@ class LaneHost(ClusterPool):
     journal: EventLog
     forks: Forks
     stop: threading.Event
-    failure: KafkaChaosError | None = None
+    failure: Exception | None = None
 
     def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> KafkaCluster:
         del say
@@ -108,7 +107,7 @@ def hosting(
         def inject() -> None:
             try:
                 real.run(stop)
-            except KafkaChaosError as error:
+            except Exception as error:  # noqa: BLE001 (the search reports or raises it)
                 host.failure = error
             finally:
                 stop.set()

@@ -9,7 +9,7 @@ import pytest
 from faults.client_faults import ClientFaults
 from faults.client_outage import ClientOutage
 from faults.support.chain_links import KINDS, links_of
-from harness.campaigns.lanes.choices import CLIENT_KEYS, CONTRACT, SHORT
+from harness.campaigns.lanes.choices import CLIENT_KEYS, CONTRACT, LOADS, SHORT
 from harness.campaigns.lanes.design import Design, Designer
 from harness.configuration.configure import configure
 from harness.core.clients.adapters import ADAPTERS
@@ -101,6 +101,12 @@ def test_the_users_settings_hold_in_every_lane():
         assert (scenario.contract.acks, config["fetch.wait.max.ms"]) == ("1", "77")
         assert design.workload != "transactional"
         assert max(step.at_s + step.hold_s for step in design.steps) <= 20
+
+
+def test_a_lanes_own_limits_yield_to_the_users_session_timeout():
+    drawn = lanes("librdkafka", 6, consumer_config=(("session.timeout.ms", "45000"),))
+
+    assert {design.workload for design, _ in drawn} == set(LOADS)
 
 
 def test_a_custom_client_gets_no_setting_that_it_may_lack():

@@ -1,5 +1,6 @@
 """Findings are counted and shrunk. A function of a lane's design stands for a library's bug."""
 
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -8,9 +9,9 @@ import pytest
 from faults.client_faults import ClientFaults
 from faults.scheduling.targets import AllBrokers
 from harness.campaigns.lanes.design import Design
-from harness.campaigns.lanes.findings import Lane, Outcome, findings_of
+from harness.campaigns.lanes.findings import IS_THIN, Lane, Outcome, findings_of
 from harness.campaigns.lanes.summary import LaneSummary
-from harness.campaigns.lanes.verification import IS_THIN, Executed
+from harness.campaigns.lanes.verification import Executed
 from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.scenario import Step
@@ -59,7 +60,7 @@ def test_a_finding_ends_as_one_line_with_what_it_needs():
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=[each.result for each in outcomes],
-        store=Path("runs"), findings=[finding], most_at_once=1,
+        store=Path("runs"), findings=[finding], most_at_once=1, workloads=(),
     )  # fmt: skip
     *_, line, command = summary.lines()
     assert line.startswith(
@@ -117,6 +118,7 @@ def test_a_known_finding_is_not_shrunk():
         (("short",), True),
         ((NO_MEMBER_LEFT, "short"), True),
         (("short", "other"), False),
+        (("few",), True),
     ],
 )
 def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubts, is_thin):
@@ -128,9 +130,54 @@ def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubt
     adequacy = {
         "time-left-to-check": {"reasons": ["short"]},
         "membership-exercised": {"reasons": []},
+        "load-met-damage": {"reasons": ["few"], "figures": {"acked_after_healing": 3}},
         "app-control": {"reasons": ["The run has no application."]},
     }
 
     verified = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
 
     assert (IS_THIN in verified.settings) == is_thin
+    adequacy["load-met-damage"]["figures"]["acked_after_healing"] = 0
+    unrecovered = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
+    assert (IS_THIN in unrecovered.settings) == (is_thin and "few" not in doubts)
+
+
+def unknown(lane, *, run="lane", is_thin=False, **fields):
+    settings = lane.settings() | ({IS_THIN: True} if is_thin else {})
+    return ScenarioResult(settings=settings, verdict=Verdict.UNKNOWN, reasons=(), run=run, **fields)
+
+
+RETRIED = replace(lane(), is_retry=True)
+
+
+@pytest.mark.parametrize(
+    ("result", "attempt"),
+    [
+        (unknown(lane(), stopped=True), lane()),
+        (unknown(lane()), RETRIED),
+        (unknown(RETRIED, run=""), RETRIED),
+        (unknown(RETRIED), None),
+        (unknown(lane(), is_thin=True), None),
+        (unknown(replace(lane(), again=1)), None),
+        (outcome(lane(), is_found=False).result, None),
+    ],
+)
+def test_a_lane_is_attempted_again_only_if_that_can_help(result, attempt):
+    assert Outcome(result).next_attempt(NONE_KNOWN) == attempt
+
+
+@pytest.mark.parametrize(
+    ("workloads", "verdict"),
+    [(["send_poll"], Verdict.VALID), (["send_poll", "consumer_group"], Verdict.UNKNOWN)],
+)
+def test_each_workload_needs_a_conclusive_lane(workloads, verdict):
+    results = [replace(outcome(lane(n), False).result, workload="send_poll") for n in (1, 2)]
+    results.append(unknown(lane(3), is_thin=True, workload="consumer_group"))
+
+    summary = LaneSummary(
+        seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
+        most_at_once=1, workloads=workloads,
+    )  # fmt: skip
+
+    assert summary.verdict is verdict
+    assert ("No lane of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)

@@ -111,6 +111,15 @@ def test_the_runs_of_an_active_campaign_are_not_pruned(tmp_path: Path) -> None:
     assert prune(tmp_path, max_bytes=0, now=NOW).runs == ("run",)
 
 
+def test_lanes_are_pruned_but_not_through_a_link(tmp_path: Path) -> None:
+    store, outside = tmp_path / "runs", stored(tmp_path / "outside" / "lanes", "other")
+    stored(store / "20261101T000000-search-7" / "lanes", "lane")
+    (store / "20261101T000000-search-8").symlink_to(tmp_path / "outside")
+
+    assert prune(store, max_bytes=0, now=NOW).runs == ("lane",)
+    assert (outside / "history").is_dir()
+
+
 def test_other_folders_are_never_touched(tmp_path: Path) -> None:
     store, elsewhere = tmp_path / "runs", stored(tmp_path, "elsewhere")
     stored(store, "run")
