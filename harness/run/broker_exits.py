@@ -70,7 +70,8 @@ class BrokerExits:
         """Return whether the same brokers have been absent for 10 s. Polls at most every 2 s."""
         now_s = time.monotonic()
         since_poll_s = now_s - self._polled_s
-        if since_poll_s < _POLL_S:
+        # A lane's brokers are killed and watched by its search.
+        if since_poll_s < _POLL_S or self._cluster.spec.is_shared:
             return False
         self._polled_s = now_s
         running = self._cluster.running()

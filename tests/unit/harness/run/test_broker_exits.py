@@ -1,5 +1,7 @@
 """Brokers that ended by themselves: whether it is in vain to wait for them."""
 
+from dataclasses import replace
+
 import pytest
 
 from harness.run.broker_exits import BrokerExits
@@ -53,6 +55,16 @@ def test_a_broker_that_never_comes_to_the_end_of_its_shutdown_is_not_waited_for(
 
     assert any(looks)
     assert ended.nodes == (3,)
+
+
+def test_a_lane_leaves_a_killed_broker_to_its_search(instant_time: list[float]) -> None:
+    cluster = FakeCluster()
+    cluster.spec, cluster.processes[3] = replace(cluster.spec, is_shared=True), None
+    ended = BrokerExits(cluster)
+
+    for _ in range(30):
+        instant_time[0] += 1
+        assert not ended.is_permanent()
 
 
 def test_an_old_fault_does_not_explain_an_exit(instant_time: list[float]) -> None:
