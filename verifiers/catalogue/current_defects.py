@@ -607,4 +607,17 @@ CURRENT_DEFECTS = (
             ("lost-write(aborted)", "torn-transaction"), libraries.bump_ended_transaction
         ),
     ),
+    Defect(
+        id="kafkajs-919",
+        finding=71,
+        title="KafkaJS keeps a connection that never responds",
+        link="https://github.com/tulios/kafkajs/issues/919",
+        advice="Create a new client after repeated request timeouts.",
+    ),
+    Defect(
+        id="finding-72",
+        finding=72,
+        title="KafkaJS retries a commit in a later generation",
+        advice="Make processing idempotent.",
+    ),
 )

@@ -242,9 +242,11 @@ class Consumer {
   commit({ offsets }) {
     if (this.isManual) throw new Rejected('_NOT_IMPLEMENTED', 'only a KafkaJS group member commits')
     const committed = offsets ?? this.knownPositions()
+    const { joined } = this
+    const isRevoked = this.queue.some(({ event }) => event === 'revoked')
     const perform = async () => {
       // The library would send the offsets of the previous assignment with its new generation.
-      if (this.queue.some(({ event }) => event === 'revoked')) {
+      if (isRevoked || this.joined !== joined) {
         throw new Rejected('_ASSIGNMENT_LOST', 'the group has rebalanced since the last poll')
       }
       const before = this.acknowledgedCommits
