@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import pairwise
-from operator import itemgetter
 from pathlib import Path
 from typing import Any, Literal
 
@@ -173,15 +172,14 @@ def _repeated_with_automatic_commits(run: Run) -> bool:
 
 
 def _left_for_a_leaderless_partition(run: Run) -> bool:
-    """Three times, a member gave up its partitions right after it found one without a leader."""
-    rows = (row for row in run.rows("event") if row["f"] in ("error", "rebalance"))
-    ends = Counter(
-        old["process"]
-        for old, new in pairwise(sorted(rows, key=itemgetter("process", "time_ns")))
-        if old["process"] == new["process"] and new["detail"] == "revoked"
-        if "LEADER_NOT_AVAILABLE" in (old["detail"] or "")
+    """A member never completed a join, and failed three times to consume a leaderless partition."""
+    failures = Counter(
+        row["process"]
+        for row in run.rows("event")
+        if row["f"] == "error" and re.match("LEADER_NOT.*while consuming", row["detail"] or "")
     )
-    return max(ends.values(), default=0) >= 3
+    stuck = (each for each in run.examples("client-stuck") if ("task", "join") in each["detail"])
+    return any(failures[each["process"]] >= 3 for each in stuck)
 
 
 def _waits_without_idempotence(run: Run) -> bool:

@@ -44,6 +44,8 @@ _OFTEN = {
     "static_members": 0.15, "mixed_protocols": 0.1, "freeze_members": 0.15,
 }  # fmt: skip
 _HOLD_S, _OUTAGE_S = (7.0, 12.0), 5.0
+_GROUP_OUTAGE_S = 16.0
+"""Long enough for a member to come or go, and for the rebalance that follows."""
 _QUIET_S, _GROUP_QUIET_S = 2.0, 12.0
 """A fault excuses much of what a group does, until a session after its end."""
 _OUTAGE_SHARE, _SWEEP_SHARE, _SILENCE_SHARE = 0.5, 0.2, 0.1
@@ -224,5 +226,7 @@ def _steps(random: Random, scenario: Scenario) -> Iterator[Step]:
         fault: Fault = ClientFaults(drawn_chain(random, hold_s), random.randrange(1000))
         if others and at_s > 1 and random.random() < 0.5:
             fault, hold_s = others.pop(), min(hold_s, _OUTAGE_S)
+            if hooks.membership and isinstance(fault, ClientOutage):
+                hold_s = round(min(_GROUP_OUTAGE_S, left_s - 0.1), 1)
         yield Step(at_s=round(at_s, 1), fault=fault, target=AllBrokers(), hold_s=hold_s)
         at_s += hold_s + (_GROUP_QUIET_S if hooks.membership else _QUIET_S)
