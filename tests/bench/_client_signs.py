@@ -178,8 +178,10 @@ def _left_for_a_leaderless_partition(run: Run) -> bool:
         for row in run.rows("event")
         if row["f"] == "error" and re.match("LEADER_NOT.*while consuming", row["detail"] or "")
     )
-    stuck = (each for each in run.examples("client-stuck") if ("task", "join") in each["detail"])
-    return any(failures[each["process"]] >= 3 for each in stuck)
+    return any(
+        dict(each["detail"]).get("task") == "join" and failures[each["process"]] >= 3
+        for each in run.examples("client-stuck")
+    )
 
 
 def _waits_without_idempotence(run: Run) -> bool:

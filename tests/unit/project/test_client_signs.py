@@ -79,6 +79,11 @@ def led(*moves_s):
     return {"timeline.jsonl": "".join(f"{json.dumps(line)}\n" for line in lines)}
 
 
+def stuck(task):
+    row = {"anomaly": "client-stuck", "kind": "partition-offline", "process": 1}
+    return {"anomalies/1.parquet": [row | {"detail": {"task": task}}]}
+
+
 def events(*steps):
     rows = [
         {"process": 200, "time_ns": number, "f": f, "detail": detail}
@@ -99,7 +104,7 @@ def python_stack(*frames):
 
 HEARTBEAT = python_stack(("client_async.py", "poll"), ("coordinator/base.py", "_run_once"))
 CALLBACK = python_stack(("coordinator/base.py", "_handle_heartbeat_failure"), ("future.py", "f"))
-NO_LEADER, REVOKED = ("error", "LEADER_NOT_AVAILABLE: no leader"), ("rebalance", "revoked")
+NO_LEADER = ("error", "LEADER_NOT_AVAILABLE: KError: kafka: error while consuming t/1")
 SYNCED = "Successfully synced group relay with generation 7"
 UNKNOWN_MEMBER = "Heartbeat failed: local member_id was not recognized; resetting and re-joining"
 RESET = "%4|OFFSET| t [0]: offset reset (at offset INVALID, broker 1) to offset BEGINNING: "
@@ -211,9 +216,10 @@ CASES = {
         events(("subscribe", "after-processing group")),
     ),
     "sarama-3101": (
-        "group-stuck(stalled)",
-        events(*[NO_LEADER, REVOKED] * 3),
-        events(*[NO_LEADER] * 3, *[REVOKED] * 3),
+        "client-stuck(partition-offline)",
+        events(*[NO_LEADER] * 3) | stuck("join"),
+        events(*[NO_LEADER] * 2) | stuck("join"),
+        events(*[NO_LEADER] * 3) | stuck("poll"),
     ),
     "sarama-3689": (
         "client-stuck(send)",
