@@ -26,9 +26,11 @@ from tests.bench._bugs import Side
 from tests.bench._client_bugs import CLIENT_BUGS, ClientBug
 from tests.bench._client_relays import ensure_relay
 from tests.bench._client_signs import SIGNS, Run, Shown
+from tests.bench._fresh_signs import FRESH_SIGNS
 from tests.bench._power_trial import ROOT, Interrupted, commit, remove_runs, run_search
 
 _HEAL_FAILED = 5
+_ALL_SIGNS = {**SIGNS, **FRESH_SIGNS}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,7 +146,7 @@ class ClientBench:
 
     def arguments(self, bug: ClientBug, side: Side) -> list[str]:
         """Return the command of a trial without its store. A relay is built first."""
-        sign = SIGNS[bug.id]
+        sign = _ALL_SIGNS[bug.id]
         if bug.runs_with == "relay":
             relay = ensure_relay(bug, bug.release(side))
             app = shlex.join(["env", f"RELAY_SETTINGS={json.dumps(sign.settings)}", *relay])
@@ -165,7 +167,7 @@ class ClientBench:
         python = own_python if self.checkout and own_python.exists() else sys.executable
         product = [str(python), "-m", "kafka_chaos"]
         execute = functools.partial(run_search, log=log, stop=stop, checkout=checkout)
-        shown_by = functools.cache(lambda run: SIGNS[bug.id].shown_by(Run(run)))
+        shown_by = functools.cache(lambda run: _ALL_SIGNS[bug.id].shown_by(Run(run)))
 
         def runs() -> list[Path]:
             verified = (path.parent for path in sorted(folder.rglob("verdict.json")))
