@@ -80,7 +80,7 @@ def led(*moves_s):
 
 
 def stuck(task):
-    row = {"anomaly": "client-stuck", "kind": "partition-offline", "process": 1}
+    row = {"anomaly": "client-stuck", "kind": "partition-offline", "process": 200}
     return {"anomalies/1.parquet": [row | {"detail": {"task": task}}]}
 
 
