@@ -597,6 +597,7 @@ CURRENT_DEFECTS = (
         title="A reset TLS connection ends kafka-python's metadata refreshes",
         advice='Create a new client if it logs "Metadata refresh: failed [Errno".',
         signs={"client-stuck": libraries.metadata_loop_had_ended},
+        without_end={"client-stuck": "The client never refreshes its metadata again."},
     ),
     Defect(
         id="finding-70",
