@@ -170,7 +170,9 @@ class ClientBench:
         shown_by = functools.cache(lambda run: _ALL_SIGNS[bug.id].shown_by(Run(run)))
 
         def runs() -> list[Path]:
-            verified = (path.parent for path in sorted(folder.rglob("verdict.json")))
+            # Not the whole tree, in which Spark creates and removes folders meanwhile.
+            verdicts = (*folder.glob("*/verdict.json"), *folder.glob("*/lanes/*/verdict.json"))
+            verified = (path.parent for path in sorted(verdicts))
             return [run for run in verified if not run.is_symlink()]
 
         say(f"{what}: {shlex.join(arguments)}; log: {log}")
