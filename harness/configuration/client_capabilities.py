@@ -11,7 +11,7 @@ from functools import cache
 from typing import Any
 
 from harness.configuration.field_values import field_values
-from harness.core.clients.adapters import Adapter
+from harness.core.clients.adapters import KEYS_SINCE, Adapter
 from harness.core.clients.library import ClientLibrary, known_defaults
 from harness.core.clients.producer_settings import KEY_OF_FIELD, ProducerGuarantees
 from harness.core.contract import Contract
@@ -27,6 +27,8 @@ from harness.security.access import Access, has_client_tls
 
 _LOG = logging.getLogger(__name__)
 
+_OLD_SESSION_MS = 10_000
+"""The default of kafka-python 2, whose consumers reject a request timeout up to it."""
 _TUNING = ("linger_ms", "batch_size_bytes", "delivery_timeout_ms")
 _JAVA_BATCH_BYTES = 16_384
 """Java's default. It reserves `batch.size` of `buffer.memory` for every batch, so only 33 batches
@@ -164,6 +166,8 @@ def check_capabilities(scenario: Scenario) -> None:
     mechanism = Access("", scenario.cluster.client_config).security().get("sasl.mechanism")
     if client is not None and mechanism == oauth.MECHANISM:
         _check_oauth(client)
+    if client is not None:
+        _check_release(workload, client)
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()
@@ -192,6 +196,21 @@ def check_capabilities(scenario: Scenario) -> None:
     ):  # fmt: skip
         if is_needed and not is_supported:
             raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
+
+
+def _check_release(workload: Workload, client: ClientLibrary) -> None:
+    """Reject the settings with which an older release would not start."""
+    hooks = workload_hooks(workload)
+    consumer = dict(hooks.consumer_config)
+    # The Python adapters pass no rack to a producer.
+    keys = {*consumer, *(key for key, _ in hooks.producer_config if key != "client.rack")}
+    for key, since in KEYS_SINCE.get(client.kind, {}).items():
+        if key in keys and _is_before(client, since):
+            raise UsageError(f"{key} needs {client.kind} {'.'.join(map(str, since))} or later.")
+    session_ms = max(int(consumer.get("session.timeout.ms", 0)), _OLD_SESSION_MS)
+    is_short = int(consumer.get("request.timeout.ms", session_ms + 1)) <= session_ms
+    if is_short and client.kind == "kafka-python" and _is_before(client, (3, 0)):
+        raise UsageError(f"A consumer of {client} needs a request.timeout.ms above {session_ms}.")
 
 
 def _check_idle_time(scenario: Scenario, adapter: Adapter) -> None:

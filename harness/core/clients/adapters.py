@@ -182,3 +182,12 @@ _ADAPTERS = (
     ),
 )  # fmt: skip
 ADAPTERS: Mapping[str, Adapter] = {adapter.name: adapter for adapter in _ADAPTERS}
+KEYS_SINCE: Mapping[str, Mapping[str, Version]] = {
+    "librdkafka": {
+        "client.dns.lookup": (2, 2), "fetch.queue.backoff.ms": (2, 2),
+        "retry.backoff.max.ms": (2, 3), "metadata.recovery.strategy": (2, 10),
+    },
+    "kafka-python": {"client.rack": (3, 0)},
+    "aiokafka": {"client.rack": (0, 14)},
+}  # fmt: skip
+"""By library, the first release with each setting that earlier ones reject."""

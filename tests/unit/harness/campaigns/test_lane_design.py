@@ -109,6 +109,23 @@ def test_a_lanes_own_limits_yield_to_the_users_session_timeout():
     assert {design.workload for design, _ in drawn} == set(LOADS)
 
 
+@pytest.mark.parametrize(
+    ("client", "keys"),
+    [
+        ("librdkafka:2.1.1", {"retry.backoff.max.ms", "metadata.recovery.strategy"}),
+        ("kafka-python:2.3.0", {"client.rack"}),
+        ("aiokafka:0.13.0", {"client.rack"}),
+    ],
+)
+def test_an_older_release_gets_no_setting_that_it_rejects(client, keys):
+    for key in keys:
+        value = CLIENT_KEYS[f"consumer {key}"][0]
+        with pytest.raises(UsageError, match="or later"):
+            configure(settings(client=client, consumer_config=((key, str(value)),)))
+    for _, scenario in lanes(client, 9):
+        assert not keys & dict(scenario.workload.consumer_config).keys()
+
+
 def test_a_custom_client_gets_no_setting_that_it_may_lack():
     designer = Designer(configure, settings(client_cmd="true"))
 
