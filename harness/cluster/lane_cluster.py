@@ -93,6 +93,10 @@ class SharedView:
             self.cluster.create_topic(topic)
             self._topics.add(topic.name)
 
+    @property
+    def has_topics(self) -> bool:
+        return bool(self._topics)
+
     def release(self, topics: Collection[str]) -> None:
         self._topics.difference_update(topics)
         self._unused += topics

@@ -58,7 +58,9 @@ _LAST_START_S, _OVERTIME_S = 35.0, 30.0
 _BATCH, _BATCH_S, _BACKLOG = 40, 90.0, 120
 """A job verifies this many lanes, or those that have waited this long."""
 _JOB_S = 40.0
-"""After this long, a job gets the room of the lanes that end. It has the lowest priority."""
+"""After this long, a job gets the room of the lanes that end. It has a low priority."""
+_LAST_JOB_S = 200.0
+"""A job that starts this close to the end only takes CPU time from lanes: no trial can follow."""
 _FAILED_STARTS = 12
 _BURST = Step(at_s=0, fault=Burst(hits_connections=False), target=AllBrokers(), hold_s=6)
 _ON_A_BROKER = [
@@ -278,8 +280,10 @@ class _Lanes:
         waited_s = time.monotonic() - min((e.ended_s for e in self._unverified), default=math.inf)
         has_trials = any(lane.again for lane in self._running.values())
         is_urgent = any(each.is_suspect for each in self._unverified) and not has_trials
-        is_due = len(self._unverified) >= _BATCH or waited_s > _BATCH_S or is_urgent or not leave
-        if self._unverified and is_due and not self._queue:
+        is_due = len(self._unverified) >= _BATCH or waited_s > _BATCH_S or is_urgent
+        may_stop = self._search.stop_at or self._search.stop_at_first
+        is_due &= bool(may_stop) or time.monotonic() < self.end_s - _LAST_JOB_S
+        if self._unverified and (is_due or not leave) and not self._queue:
             batch, self._unverified, self._job_began_s = self._unverified, [], time.monotonic()
             self._queue.add_task(batch, partial(verify_lanes, batch, self._session.master))
             self._take_verdicts(leave)

@@ -24,6 +24,7 @@ from harness.core.settings.record import RunSettings, settings, with_workload_fi
 from harness.core.support.registry import registered_name
 from harness.core.workload_hooks import workload_hooks
 from harness.parsers.client_overrides import Side, parse_overrides
+from harness.security.access import has_client_tls
 
 SCENARIO = "lane"
 _OTHER_CLUSTERS = ("compose", "bootstrap", "kubernetes")
@@ -40,7 +41,7 @@ _SHARES = (0.1, 0.25, 0.4)
 """Each lane draws how likely it is to have any one setting."""
 _OFTEN = {
     "idempotence": 0.45, "acks": 0.15, "await_sends": 0.3, "assignor": 0.65, "commits": 0.6,
-    "client_defaults": 0.08, "security": 0.2,
+    "client_defaults": 0.08, "security": 0.3,
     "static_members": 0.15, "mixed_protocols": 0.1, "freeze_members": 0.15,
 }  # fmt: skip
 _HOLD_S, _OUTAGE_S = (7.0, 12.0), 5.0
@@ -49,6 +50,8 @@ _GROUP_OUTAGE_S = 16.0
 _QUIET_S, _GROUP_QUIET_S = 2.0, 12.0
 """A fault excuses much of what a group does, until a session after its end."""
 _OUTAGE_SHARE, _SWEEP_SHARE, _SILENCE_SHARE = 0.5, 0.2, 0.1
+_TLS_SILENCE_SHARE = 0.6
+"""A handshake with TLS has code of its own, which the library's request timeout may not cover."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -218,13 +221,15 @@ def _steps(random: Random, scenario: Scenario) -> Iterator[Step]:
         )
     if random.random() < _SWEEP_SHARE and scenario.contract.idempotent:
         others.append(ErrorSweep(errors=random.choice(("sequence", "all"))))
-    if random.random() < _SILENCE_SHARE:
+    if random.random() < (
+        _TLS_SILENCE_SHARE if has_client_tls(scenario.cluster) else _SILENCE_SHARE
+    ):
         others.append(HandshakeFailure(how="silence"))
     at_s = 1.0
     while (left_s := duration_s - at_s) >= min(_OUTAGE_S, duration_s / 2):
         hold_s = round(min(random.uniform(*_HOLD_S), left_s - 0.1), 1)
         fault: Fault = ClientFaults(drawn_chain(random, hold_s), random.randrange(1000))
-        if others and at_s > 1 and random.random() < 0.5:
+        if others and at_s > 1:
             fault, hold_s = others.pop(), min(hold_s, _OUTAGE_S)
             if hooks.membership and isinstance(fault, ClientOutage):
                 hold_s = round(min(_GROUP_OUTAGE_S, left_s - 0.1), 1)

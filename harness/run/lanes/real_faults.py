@@ -67,7 +67,8 @@ class RealFaults:
             ):
                 with gate.closed():
                     self.view.delete_unused()
-                    for step in next(self.episodes):
+                    # A burst would wait for ever for a partition.
+                    for step in next(self.episodes) if self.view.has_topics else ():
                         self._inject(step, stop)
                 due_s = time.monotonic() + _EVERY_S
 
