@@ -166,15 +166,14 @@ def check_capabilities(scenario: Scenario) -> None:
     mechanism = Access("", scenario.cluster.client_config).security().get("sasl.mechanism")
     if client is not None and mechanism == oauth.MECHANISM:
         _check_oauth(client)
-    if client is not None:
-        _check_release(workload, client)
+    _check_release(workload, client or ClientLibrary())
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()
     hooks = workload_hooks(workload)
     reject_keys_except("producer", hooks.producer_config, adapter.keys, library=adapter.name)
     reject_keys_except("consumer", hooks.consumer_config, adapter.keys, library=adapter.name)
-    _check_idle_time(scenario, adapter)
+    _check_idle_time(scenario, client, adapter)
     _check_group(workload, client, adapter)
     if hooks.compression not in (None, *adapter.codecs):
         raise Unsupported(
@@ -213,12 +212,13 @@ def _check_release(workload: Workload, client: ClientLibrary) -> None:
         raise UsageError(f"A consumer of {client} needs a request.timeout.ms above {session_ms}.")
 
 
-def _check_idle_time(scenario: Scenario, adapter: Adapter) -> None:
+def _check_idle_time(scenario: Scenario, client: ClientLibrary, adapter: Adapter) -> None:
     hooks, key = workload_hooks(scenario.workload), "connections.max.idle.ms"
     consumer = dict(hooks.consumer_config)
+    default_ms = 305_000 if _is_before(client, (3, 0)) else 30_000
     for config, request_ms in (
         (dict(hooks.producer_config), scenario.contract.effective_request_timeout_ms),
-        (consumer, int(consumer.get("request.timeout.ms", 30_000))),
+        (consumer, int(consumer.get("request.timeout.ms", default_ms))),
     ):
         if adapter.limits_idle_time and int(config.get(key, request_ms + 1)) <= request_ms:
             raise UsageError(

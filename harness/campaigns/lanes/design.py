@@ -221,9 +221,8 @@ def _steps(random: Random, scenario: Scenario) -> Iterator[Step]:
         )
     if random.random() < _SWEEP_SHARE and scenario.contract.idempotent:
         others.append(ErrorSweep(errors=random.choice(("sequence", "all"))))
-    if random.random() < (
-        _TLS_SILENCE_SHARE if has_client_tls(scenario.cluster) else _SILENCE_SHARE
-    ):
+    has_tls = has_client_tls(scenario.cluster)
+    if random.random() < (_TLS_SILENCE_SHARE if has_tls else _SILENCE_SHARE):
         others.append(HandshakeFailure(how="silence"))
     at_s = 1.0
     while (left_s := duration_s - at_s) >= min(_OUTAGE_S, duration_s / 2):

@@ -1,6 +1,8 @@
 """Keeps real faults away from the lanes that start, end, or must have none."""
 
+import math
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -49,20 +51,22 @@ class Gate:
             self._change(1, when=lambda: not self._is_closed and self.episodes >= wanted)
 
     @contextmanager
-    def closed(self) -> Iterator[None]:
+    def closed(self, *, patience_s: float = math.inf) -> Iterator[bool]:
+        """Yield whether the shelter is empty. A lane whose clients do not start stays in it."""
         with self._changed:
             # The others go on meanwhile, because such a lane stays for a minute or more.
             self._is_due = True
             self._await(lambda: not self.has_staying)
-            self._is_closed = True
-            self._await(lambda: not self._inside.total())
-            self.is_wanted = False
+            self._is_closed, end_s = True, time.monotonic() + patience_s
+            self._await(lambda: not self._inside.total() or time.monotonic() > end_s)
+            is_empty = not self._inside.total()
+            self.is_wanted &= not is_empty
         try:
-            yield
+            yield is_empty
         finally:
             with self._changed:
                 self._is_closed = self._is_due = False
-                self.episodes += 1
+                self.episodes += is_empty
                 self._changed.notify_all()
 
     def _change(

@@ -24,6 +24,8 @@ REAL = "real"
 _FIRST_S, _EVERY_S = 40.0, 120.0
 _POSTPONE_S = 120.0
 """How long an episode waits for suspects, because it might end a hang, and for repetitions."""
+_PATIENCE_S = 25.0
+"""How long the other lanes are held up for one that is still starting, and then let go on."""
 _RECOVERY_S = 120.0
 _EPISODE_S = 60.0
 """No episode begins this close to the end."""
@@ -65,12 +67,15 @@ class RealFaults:
             if (gate.is_wanted and is_undisturbing) or (
                 is_due and (gate.is_wanted or now_s < self.end_s - _EPISODE_S)
             ):
-                with gate.closed():
+                with gate.closed(patience_s=_PATIENCE_S) as is_empty:
                     self.view.delete_unused()
-                    # A burst would wait for ever for a partition.
-                    for step in next(self.episodes) if self.view.has_topics else ():
+                    # Without a topic, a burst would wait for ever.
+                    for step in next(self.episodes) if is_empty and self.view.has_topics else ():
                         self._inject(step, stop)
-                due_s = time.monotonic() + _EVERY_S
+                if is_empty:
+                    due_s = time.monotonic() + _EVERY_S
+                else:
+                    pause(_PATIENCE_S, stop)
 
     def _inject(self, step: Step, stop: threading.Event) -> None:
         cluster, fault_id = self.view.cluster, f"{REAL}{len(self.steps) + 1}"

@@ -53,6 +53,15 @@ def test_other_lanes_start_while_faults_wait_for_one_that_must_have_none(threads
     faults.result()
 
 
+def test_a_lane_that_never_starts_does_not_hold_up_the_others():
+    gate = Gate(threading.Event())
+
+    with gate.sheltered(stays=False):
+        with gate.closed(patience_s=0) as is_empty:
+            assert not is_empty
+        assert (gate.admits(stays=False), gate.episodes) == (True, 0)
+
+
 def test_peers_are_the_clients_of_other_runs_and_must_be_several(instant_time):
     neighbours = Neighbours()
 
