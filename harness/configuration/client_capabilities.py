@@ -166,7 +166,7 @@ def check_capabilities(scenario: Scenario) -> None:
     mechanism = Access("", scenario.cluster.client_config).security().get("sasl.mechanism")
     if client is not None and mechanism == oauth.MECHANISM:
         _check_oauth(client)
-    _check_release(workload, client or ClientLibrary())
+    _check_release(workload, client)
     if client is None or (adapter := client.adapter) is None:
         return
     client.check_checkout()
@@ -197,8 +197,10 @@ def check_capabilities(scenario: Scenario) -> None:
             raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
 
 
-def _check_release(workload: Workload, client: ClientLibrary) -> None:
+def _check_release(workload: Workload, client: ClientLibrary | None) -> None:
     """Reject the settings with which an older release would not start."""
+    if client is None:
+        return
     hooks = workload_hooks(workload)
     consumer = dict(hooks.consumer_config)
     # The Python adapters pass no rack to a producer.
