@@ -29,6 +29,7 @@ from harness.journals.faults import FOR_EVER_NS, RecordedFault
 from harness.journals.internal_topics import INTERNAL_TOPICS, ReplicationSettings
 from harness.journals.reasons import LossCause, LossCode
 from verifiers.facts.causes.closed_connections import closed_connections
+from verifiers.facts.causes.leaders import elections
 from verifiers.facts.causes.planned_changes import acknowledges_until_ns, planned_by
 from verifiers.facts.causes.run_events import LeaderChange, RunEvents
 from verifiers.facts.causes.window import states_during
@@ -37,6 +38,7 @@ from verifiers.facts.replicas.copied import Replica, epoch_starts
 from verifiers.facts.replicas.truncations import Truncation
 from verifiers.facts.timeline.builder import SCHEMAS
 from verifiers.facts.timeline.partition_states import CommittedState
+from verifiers.oracle.causes import Cause
 from verifiers.run_folder.folder import TopicPartition
 from verifiers.run_folder.internal_topics import internal_settings
 from verifiers.spark.columns import BOOL
@@ -47,6 +49,8 @@ FLAGS = [field.name for field in SCHEMAS["loss_causes"] if field.dataType == BOO
 _STALE_NS = 30_000_000_000
 """How long after a leader change or a heal a producer with acks=0 may still write to a broker that
 drops its records. The producer finds out only at its next metadata refresh."""
+_UNNOTICED_NS = 30_000_000_000
+"""The default replica.lag.time.max.ms. A deposed leader fetches nothing, so it leaves the ISR."""
 _MIN_START_TO_LEADER_NS = 500_000_000
 """A restarted broker must load its logs, register and be elected before it leads."""
 
@@ -78,6 +82,8 @@ def loss_causes(events: RunEvents, replicas: Sequence[Replica]) -> list[dict[str
         *destroyed_copies(events, events.tested),
         *_of_coordinators(events),
     ]
+    if events.run.contract.acks != "all":
+        rows += _of_returning_leaders(events, starts)
     if events.run.contract.acks == "0":
         rows += [*_of_faults(events), *_of_connections(events)]
     causes = dict.fromkeys(row["cause"] for row in rows)
@@ -161,6 +167,30 @@ def _of_change(
         at_ns=change.at_ns, until_ns=until_ns, cut_to=begin, is_lead=True,
         is_cut_later=is_cut_later,
     )  # fmt: skip
+
+
+def _of_returning_leaders(
+    events: RunEvents, starts: Mapping[TopicPartition, Sequence[tuple[int, int]]]
+) -> Iterator[dict[str, Any]]:
+    """Yield the elections of a broker that may not have noticed that it was deposed in between.
+
+    It then kept appending in its old epoch. Those records replace the unreplicated ones of the
+    leader in between, below the start of the new epoch.
+    """
+    for change in events.tested_leader_changes:
+        states = events.timeline.states[change.partition]
+        led_ns = {state.to_ns for state in states if state.leader == change.after.leader}
+        deposed_ns = [
+            window.at_ns
+            for window in elections(events, change.partition)
+            if window.cause is Cause.DEPOSED_LEADER and window.at_ns in led_ns
+            if change.after_ns - _UNNOTICED_NS <= window.at_ns < change.after_ns
+        ]
+        if deposed_ns:
+            row = _of_change(events, change, starts)
+            cause = replace(row["cause"], offset=None)
+            unbounded = {"cause": cause, "words": cause.text, "cut_to": None}
+            yield row | unbounded | {"since_ns": min(deposed_ns)}
 
 
 def _of_last_known(

@@ -296,3 +296,24 @@ def test_a_deposed_leader_explains_later_losses_only_where_truncations_are_unkno
     (row,) = loss_causes(events, ())
 
     assert row["until_ns"] == until_s * S
+
+
+@pytest.mark.parametrize(
+    ("acks", "leaders", "is_excused"),
+    [
+        ("1", [(0, 1), (10, 2), (12, 1)], True),
+        ("all", [(0, 1), (10, 2), (12, 1)], False),
+        ("1", [(0, 1), (10, 2), (12, 3)], False),
+        ("1", [(0, 1), (10, 2), (50, 1)], False),
+    ],
+)
+def test_only_a_leader_that_soon_returns_replaces_records_below_its_epoch(
+    acks, leaders, is_excused, tmp_path
+):
+    told = Story(path=tmp_path, acks=acks)
+    for at_s, leader in leaders:
+        told.state(at_s, leader, ALL)
+
+    since_s = [row["since_ns"] / S for row in loss_causes(told.events(), ()) if row["since_ns"]]
+
+    assert since_s == pytest.approx([10] * is_excused, abs=1)
