@@ -6,12 +6,14 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.lanes.findings import Finding
+from harness.campaigns.lanes.findings import IS_THIN, Finding
 from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.pages import render
+from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import canonical_json, write_atomically
 
+_CONCLUSIVE_SHARE = 0.2
 _REAL = {
     True: "shows without imitated faults",
     False: "did not show with real faults",
@@ -28,14 +30,22 @@ class LaneSummary(SearchSummary):
     most_at_once: int
     workloads: Sequence[str]
 
+    @property
+    def counted(self) -> Sequence[ScenarioResult]:
+        """A lane that was only too short counts only towards the share of its workload."""
+        return [r for r in self.results if IS_THIN not in r.settings or r.fingerprints]
+
     def gaps(self) -> list[str]:
-        ended = (each for each in self.results if each.run and not each.stopped)
-        conclusive = {r.workload for r in ended if self.known.verdict(r) is not Verdict.UNKNOWN}
-        return SearchSummary.gaps(self) + [
-            f"No lane of {name} was conclusive. Use a longer --budget or --duration."
-            for name in self.workloads
-            if name not in conclusive
-        ]
+        gaps = SearchSummary.gaps(self)
+        for name in self.workloads:
+            own = [r for r in self.firsts if r.workload == name and r.run and not r.stopped]
+            conclusive = sum(self.known.verdict(r) is not Verdict.UNKNOWN for r in own)
+            if conclusive < max(1, _CONCLUSIVE_SHARE * len(own)):
+                gaps.append(
+                    f"{conclusive:,} of {len(own):,} lanes of {name} were conclusive, which is too "
+                    "few. Use a longer --budget or --duration."
+                )
+        return gaps
 
     @property
     def configurations(self) -> int:

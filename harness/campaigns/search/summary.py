@@ -72,10 +72,15 @@ class SearchSummary:
     @property
     def verdict(self) -> Verdict:
         has_ended = self.state is CampaignState.ENDED
-        return self.known.verdict_of_search(self.results, is_complete=has_ended and not self.gaps())
+        return self.known.verdict_of_search(self.counted, is_complete=has_ended and not self.gaps())
+
+    @property
+    def counted(self) -> Sequence[ScenarioResult]:
+        """The runs that the verdict depends on."""
+        return self.results
 
     def gaps(self) -> list[str]:
-        return self.known.gaps_of_search(self.results)
+        return self.known.gaps_of_search(self.counted)
 
     @property
     def notes(self) -> list[str]:

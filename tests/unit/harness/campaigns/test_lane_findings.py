@@ -172,7 +172,7 @@ def test_a_lane_is_attempted_again_only_if_that_can_help(result, attempt):
 )
 def test_each_workload_needs_a_conclusive_lane(workloads, verdict):
     results = [replace(outcome(lane(n), False).result, workload="send_poll") for n in (1, 2)]
-    results.append(unknown(lane(3), is_thin=True, workload="consumer_group"))
+    results += [unknown(lane(n), is_thin=True, workload="consumer_group") for n in (3, 4, 5)]
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
@@ -180,4 +180,4 @@ def test_each_workload_needs_a_conclusive_lane(workloads, verdict):
     )  # fmt: skip
 
     assert summary.verdict is verdict
-    assert ("No lane of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)
+    assert ("0 of 3 lanes of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)
