@@ -621,4 +621,10 @@ CURRENT_DEFECTS = (
         title="KafkaJS retries a commit in a later generation",
         advice="Make processing idempotent.",
     ),
+    Defect(
+        id="finding-73",
+        finding=73,
+        title="KafkaJS joins no group while one partition has no leader",
+        advice="No workaround is known.",
+    ),
 )
