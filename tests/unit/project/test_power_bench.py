@@ -679,7 +679,7 @@ def test_the_published_tables_are_generated_from_the_published_trials(tmp_path):
 
     for bug_set in ("real", "clients", "known", "second"):
         words = ["--set", bug_set, "--trials", "0", "--store", str(DOCS), "--page", str(path)]
-        power.main(words + ["--budget", "10m"] * (bug_set == "clients"))
+        power.main(words)
 
     assert (blocks, path.read_text(encoding="utf-8")) == (4, published)
 
