@@ -177,14 +177,18 @@ def _of_returning_leaders(
     It then kept appending in its old epoch. Those records replace the unreplicated ones of the
     leader in between, below the start of the new epoch.
     """
-    for change in events.tested_leader_changes:
+    changes = events.tested_leader_changes
+    depositions_ns = {
+        tp: [each.at_ns for each in elections(events, tp) if each.cause is Cause.DEPOSED_LEADER]
+        for tp in {change.partition for change in changes}
+    }
+    for change in changes:
         states = events.timeline.states[change.partition]
         led_ns = {state.to_ns for state in states if state.leader == change.after.leader}
         deposed_ns = [
-            window.at_ns
-            for window in elections(events, change.partition)
-            if window.cause is Cause.DEPOSED_LEADER and window.at_ns in led_ns
-            if change.after_ns - _UNNOTICED_NS <= window.at_ns < change.after_ns
+            at_ns
+            for at_ns in depositions_ns[change.partition]
+            if at_ns in led_ns and change.after_ns - _UNNOTICED_NS <= at_ns < change.after_ns
         ]
         if deposed_ns:
             row = _of_change(events, change, starts)
