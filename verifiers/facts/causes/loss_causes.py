@@ -49,8 +49,6 @@ FLAGS = [field.name for field in SCHEMAS["loss_causes"] if field.dataType == BOO
 _STALE_NS = 30_000_000_000
 """How long after a leader change or a heal a producer with acks=0 may still write to a broker that
 drops its records. The producer finds out only at its next metadata refresh."""
-_UNNOTICED_NS = 30_000_000_000
-"""The default replica.lag.time.max.ms. A deposed leader fetches nothing, so it leaves the ISR."""
 _MIN_START_TO_LEADER_NS = 500_000_000
 """A restarted broker must load its logs, register and be elected before it leads."""
 
@@ -178,23 +176,28 @@ def _of_returning_leaders(
     leader in between, below the start of the new epoch.
     """
     changes = events.tested_leader_changes
-    depositions_ns = {
-        tp: [each.at_ns for each in elections(events, tp) if each.cause is Cause.DEPOSED_LEADER]
+    depositions = {
+        tp: [each for each in elections(events, tp) if each.cause is Cause.DEPOSED_LEADER]
         for tp in {change.partition for change in changes}
     }
     for change in changes:
-        states = events.timeline.states[change.partition]
-        led_ns = {state.to_ns for state in states if state.leader == change.after.leader}
+        # A broker that has left the ISR must fetch as a follower before it can lead again.
+        states, leader = events.timeline.states[change.partition], change.after.leader
+        earlier = [state for state in states if state.to_ns <= change.after_ns]
+        left_ns = max((state.to_ns for state in earlier if leader not in state.isr), default=0)
+        led_ns = {s.to_ns for s in earlier if s.leader == leader and s.to_ns > left_ns}
         deposed_ns = [
-            at_ns
-            for at_ns in depositions_ns[change.partition]
-            if at_ns in led_ns and change.after_ns - _UNNOTICED_NS <= at_ns < change.after_ns
+            window.at_ns
+            for window in depositions[change.partition]
+            if window.at_ns in led_ns and window.at_ns < change.after_ns <= window.to_ns
         ]
         if deposed_ns:
+            samples = events.watermarks.get(change.partition, ())
+            committed = (each.offset for each in samples if each.answered_ns <= change.after_ns)
             row = _of_change(events, change, starts)
-            cause = replace(row["cause"], offset=None)
-            unbounded = {"cause": cause, "words": cause.text, "cut_to": None}
-            yield row | unbounded | {"since_ns": min(deposed_ns)}
+            cause = replace(row["cause"], offset=None, text="")
+            bounds = {"since_ns": min(deposed_ns), "cut_to": max(committed, default=None)}
+            yield row | bounds | {"cause": cause, "words": cause.text}
 
 
 def _of_last_known(

@@ -304,6 +304,7 @@ def test_a_deposed_leader_explains_later_losses_only_where_truncations_are_unkno
         ("1", [(0, 1), (10, 2), (12, 1)], True),
         ("all", [(0, 1), (10, 2), (12, 1)], False),
         ("1", [(0, 1), (10, 2), (12, 3)], False),
+        ("1", [(0, 1), (10, 2), (25, 1)], False),
         ("1", [(0, 1), (10, 2), (50, 1)], False),
     ],
 )
@@ -317,3 +318,20 @@ def test_only_a_leader_that_soon_returns_replaces_records_below_its_epoch(
     since_s = [row["since_ns"] / S for row in loss_causes(told.events(), ()) if row["since_ns"]]
 
     assert since_s == pytest.approx([10] * is_excused, abs=1)
+
+
+def test_a_leader_that_left_the_isr_in_between_knew_that_it_was_deposed(tmp_path):
+    told = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, (2, 3))
+    told.state(12, 2, ALL).state(12.5, 1, ALL)
+
+    assert not any(row["since_ns"] for row in loss_causes(told.events(), ()))
+
+
+def test_a_leader_that_returns_has_what_was_committed(tmp_path):
+    told = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, ALL).state(12, 1, ALL)
+    told.watermark(9, 30).watermark(11, 40).watermark(13, 50)
+
+    (row,) = (row for row in loss_causes(told.events(), ()) if row["since_ns"])
+
+    assert row["cut_to"] == 40
+    assert "offset" not in row["words"]
