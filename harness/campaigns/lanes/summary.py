@@ -9,6 +9,7 @@ from typing import Any
 from harness.campaigns.lanes.findings import IS_THIN, Finding
 from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.pages import render
+from harness.campaigns.shared.repetitions import RETRY
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import canonical_json, write_atomically
@@ -33,7 +34,13 @@ class LaneSummary(SearchSummary):
     @property
     def counted(self) -> Sequence[ScenarioResult]:
         """A lane that was only too short counts only towards the share of its workload."""
-        return [r for r in self.results if IS_THIN not in r.settings or r.fingerprints]
+        return [
+            each
+            for each in self.results
+            if IS_THIN not in each.settings
+            or RETRY in each.settings
+            or each.verdict is Verdict.INVALID
+        ]
 
     def gaps(self) -> list[str]:
         gaps = SearchSummary.gaps(self)

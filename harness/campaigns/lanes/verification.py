@@ -1,7 +1,7 @@
 """Turns lanes that have ended into results, many of them in one Spark job."""
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -18,10 +18,10 @@ from harness.core.settings.record import FORMAT
 from harness.journals.clients import STUCK_CLIENTS
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
+from harness.journals.verdict_sections import RuleEntry
 from harness.run.lanes.real_faults import REAL
 from verifiers.run_folder.group import NO_MEMBER_LEFT
-
-_OF_LENGTH, _LOAD = ("time-left-to-check", "membership-exercised"), "load-met-damage"
+from verifiers.verdict.adequacy.rules.load_during_faults import LEAST_KEPT
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,16 +61,25 @@ class Executed:
 
     def verified(self, run: RunResult) -> ScenarioResult:
         result = self.interpret(run, self.seconds)
-        rules, load = run.report.adequacy, run.report.adequacy[_LOAD]
-        # With short timeouts, a lane's own faults can leave it few acknowledged records.
-        names = (*_OF_LENGTH, *[_LOAD] * bool(load["figures"].get("acked_after_healing")))
-        excused = {text for name in names for text in rules[name]["reasons"]}
-        is_thin = result.doubts and set(result.doubts) <= {*excused, NO_MEMBER_LEFT}
+        excused = {*_reasons_of_length(run.report.adequacy), NO_MEMBER_LEFT}
+        is_thin = result.doubts and set(result.doubts) <= excused
         thin = {IS_THIN: True} if is_thin else {}
         return replace(result, run=self.name, settings={**result.settings, **thin})
 
     def unverified(self, error: object) -> ScenarioResult:
         return replace(self.failed, reasons=(f"The lane could not be verified: {error}",))
+
+
+def _reasons_of_length(rules: Mapping[str, RuleEntry]) -> Iterator[str]:
+    """Yield the doubts that a short lane leaves even about a client that works."""
+    yield from rules["time-left-to-check"]["reasons"]
+    group, load = rules["membership-exercised"], rules["load-met-damage"]
+    if group["figures"].get("assignments"):
+        yield from group["reasons"]
+    # With short timeouts, a lane's own faults can leave it few acknowledged records.
+    sent = load["figures"]
+    if sent.get("acked_after_healing") and sent["acked"] >= LEAST_KEPT * sent["sends"]:
+        yield from load["reasons"]
 
 
 def not_run(

@@ -119,6 +119,7 @@ def test_a_known_finding_is_not_shrunk():
         ((NO_MEMBER_LEFT, "short"), True),
         (("short", "other"), False),
         (("few",), True),
+        (("no member",), False),
     ],
 )
 def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubts, is_thin):
@@ -129,17 +130,21 @@ def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubt
     )  # fmt: skip
     adequacy = {
         "time-left-to-check": {"reasons": ["short"]},
-        "membership-exercised": {"reasons": []},
-        "load-met-damage": {"reasons": ["few"], "figures": {"acked_after_healing": 3}},
+        "membership-exercised": {"reasons": ["no member"], "figures": {"assignments": 0}},
+        "load-met-damage": {
+            "reasons": ["few"],
+            "figures": {"acked_after_healing": 3, "acked": 15, "sends": 30},
+        },
         "app-control": {"reasons": ["The run has no application."]},
     }
 
     verified = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
 
     assert (IS_THIN in verified.settings) == is_thin
-    adequacy["load-met-damage"]["figures"]["acked_after_healing"] = 0
-    unrecovered = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
-    assert (IS_THIN in unrecovered.settings) == (is_thin and "few" not in doubts)
+    for worse in ({"acked_after_healing": 0}, {"acked_after_healing": 3, "sends": 10_000}):
+        adequacy["load-met-damage"]["figures"] |= worse
+        verified = lane.verified(SimpleNamespace(report=SimpleNamespace(adequacy=adequacy)))
+        assert (IS_THIN in verified.settings) == (is_thin and "few" not in doubts)
 
 
 def unknown(lane, *, run="lane", is_thin=False, **fields):
@@ -181,3 +186,15 @@ def test_each_workload_needs_a_conclusive_lane(workloads, verdict):
 
     assert summary.verdict is verdict
     assert ("0 of 3 lanes of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)
+
+
+def test_a_short_retry_does_not_settle_a_lane_that_lacked_evidence():
+    results = [outcome(lane(n), False).result for n in (2, 3)]
+    results += [unknown(lane()), unknown(RETRIED, is_thin=True)]
+
+    summary = LaneSummary(
+        seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
+        most_at_once=1, workloads=(),
+    )  # fmt: skip
+
+    assert summary.verdict is Verdict.UNKNOWN
