@@ -99,12 +99,13 @@ def test_a_killed_search_is_resumed_and_loses_no_lane(tmp_path):
 
 @pytest.mark.nightly
 def test_a_finding_comes_with_a_command_that_repeats_it(tmp_path):
-    wanted = "client-stuck(partition-offline)"
-    flags = f"--client sarama:1.45.0 --workload consumer_group --budget 6m --stop-at {wanted}"
+    # This release reads records again after most leader changes.
+    wanted = "nonmonotonic-poll(assign)"
+    flags = f"--client librdkafka:2.1.0 --workload send_poll --budget 6m --stop-at {wanted}"
 
     summary, code = search(tmp_path, flags)
 
     (finding,) = (each for each in summary["findings"] if each["violation"] == wanted)
     again = command(tmp_path, finding["command"].removeprefix("kafka-chaos "))
-    assert (code, again.returncode) == (1, 1), again.stdout
-    assert "client-stuck" in again.stdout
+    assert (code, again.returncode) == (1, 1), again.stderr
+    assert "nonmonotonic-poll" in again.stderr
