@@ -311,27 +311,27 @@ def test_a_deposed_leader_explains_later_losses_only_where_truncations_are_unkno
 def test_only_a_leader_that_soon_returns_replaces_records_below_its_epoch(
     acks, leaders, is_excused, tmp_path
 ):
-    told = Story(path=tmp_path, acks=acks)
+    run = Story(path=tmp_path, acks=acks)
     for at_s, leader in leaders:
-        told.state(at_s, leader, ALL)
+        run.state(at_s, leader, ALL)
 
-    since_s = [row["since_ns"] / S for row in loss_causes(told.events(), ()) if row["since_ns"]]
+    since_s = [row["since_ns"] / S for row in loss_causes(run.events(), ()) if row["since_ns"]]
 
     assert since_s == pytest.approx([10] * is_excused, abs=1)
 
 
 def test_a_leader_that_left_the_isr_in_between_knew_that_it_was_deposed(tmp_path):
-    told = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, (2, 3))
-    told.state(12, 2, ALL).state(12.5, 1, ALL)
+    run = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, (2, 3))
+    run.state(12, 2, ALL).state(12.5, 1, ALL)
 
-    assert not any(row["since_ns"] for row in loss_causes(told.events(), ()))
+    assert not any(row["since_ns"] for row in loss_causes(run.events(), ()))
 
 
 def test_a_leader_that_returns_has_what_was_committed(tmp_path):
-    told = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, ALL).state(12, 1, ALL)
-    told.watermark(9, 30).watermark(11, 40).watermark(13, 50)
+    run = Story(path=tmp_path, acks="1").state(0, 1, ALL).state(10, 2, ALL).state(12, 1, ALL)
+    run.watermark(9, 30).watermark(11, 40).watermark(13, 50)
 
-    (row,) = (row for row in loss_causes(told.events(), ()) if row["since_ns"])
+    (row,) = (row for row in loss_causes(run.events(), ()) if row["since_ns"])
 
     assert row["cut_to"] == 40
     assert "offset" not in row["words"]
