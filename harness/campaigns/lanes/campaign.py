@@ -161,7 +161,9 @@ class _Lanes:
             reject_planted(folder, stored, search.designer.given)
             self._journals = stack.pop_all()
         self._earlier = frozenset(each.result.run for each in self._outcomes)
-        self._number, self._started = max((lane.number for lane in lanes), default=0), 0
+        self._number = max((lane.number for lane in lanes), default=0)
+        self._least_number = self._number + len(search.workloads)
+        """Each workload gets a lane, however short the budget is."""
         self._waiting = deque[Lane]()
         self._running: dict[Future[Executed | ScenarioResult], Lane] = {}
         self._unverified: list[Executed] = []
@@ -199,7 +201,6 @@ class _Lanes:
                     has_room |= len(self._running) < _FEWEST_LANES
                     if has_room and self._may_start(host) and (lane := self._next(host)):
                         self._running[threads.submit(self._execute, host, lane)] = lane
-                        self._started += 1
                         room.take()
                     self._most_at_once = max(self._most_at_once, len(self._running))
                     self._collect()
@@ -215,7 +216,7 @@ class _Lanes:
 
     def _may_start(self, host: LaneHost) -> bool:
         has_time = time.monotonic() < self.end_s - _LAST_START_S
-        return (has_time or self._started < len(self._search.workloads)) and not host.stop.is_set()
+        return (has_time or self._number < self._least_number) and not host.stop.is_set()
 
     def _is_over(self) -> bool:
         search, results = self._search, [each.result for each in self._outcomes]
@@ -340,7 +341,7 @@ class _Lanes:
             seed=self._search.seed, kafka=next((r.kafka for r in results), ""), results=results,
             elapsed_s=time.monotonic() - self._begin_s, earlier=self._earlier, state=state,
             known=self._search.known, store=self._session.store, findings=self._findings,
-            most_at_once=self._most_at_once, workloads=self._search.workloads,
+            most_at_once=self._most_at_once,
         )  # fmt: skip
         summary.write(self._folder)
         return summary

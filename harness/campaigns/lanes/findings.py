@@ -8,14 +8,12 @@ from typing import Any
 
 from harness.campaigns.lanes.design import Design
 from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.campaigns.shared.repetitions import AGAIN, RETRY
+from harness.campaigns.shared.repetitions import AGAIN, DESIGN, IS_THIN, RETRY
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.journals.clients import OUTAGES
 from harness.run.lanes.host import Real
 from verifiers.verdict.fingerprint import Fingerprint
 
-IS_THIN = "is_thin"
-"""Marks a lane that was only too short for its faults, so that another attempt would not help."""
 _AT_ONCE, _ROUNDS, _REPEATS = 6, 6, 2
 
 
@@ -40,14 +38,14 @@ class Lane:
     def read(cls, settings: Mapping[str, Any]) -> "Lane":
         return cls(
             number=settings["number"], seed=settings["seed"], is_retry=RETRY in settings,
-            design=Design.read(settings["design"]), again=settings.get(AGAIN, 0),
+            design=Design.read(settings[DESIGN]), again=settings.get(AGAIN, 0),
             round=settings.get("round", 0), real=settings.get("real", "any"),
         )  # fmt: skip
 
     def settings(self) -> dict[str, Any]:
         """Return its part of a line of runs.jsonl."""
         trial = {AGAIN: self.again, "round": self.round, "real": self.real} if self.again else {}
-        own = {"number": self.number, "seed": self.seed, "design": self.design.document()}
+        own = {"number": self.number, "seed": self.seed, DESIGN: self.design.document()}
         return own | trial | ({RETRY: True} if self.is_retry else {})
 
 

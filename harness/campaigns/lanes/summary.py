@@ -6,15 +6,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.lanes.findings import IS_THIN, Finding
+from harness.campaigns.lanes.findings import Finding
 from harness.campaigns.search.summary import SearchSummary
 from harness.campaigns.shared.pages import render
-from harness.campaigns.shared.repetitions import RETRY
-from harness.campaigns.shared.scenario_result import ScenarioResult
-from harness.core.verdict import Verdict
+from harness.campaigns.shared.repetitions import DESIGN
 from harness.journals.run_dir import canonical_json, write_atomically
 
-_CONCLUSIVE_SHARE = 0.2
 _REAL = {
     True: "shows without imitated faults",
     False: "did not show with real faults",
@@ -29,34 +26,10 @@ class LaneSummary(SearchSummary):
     store: Path
     findings: Sequence[Finding]
     most_at_once: int
-    workloads: Sequence[str]
-
-    @property
-    def counted(self) -> Sequence[ScenarioResult]:
-        """A lane that was only too short counts only towards the share of its workload."""
-        return [
-            each
-            for each in self.results
-            if IS_THIN not in each.settings
-            or RETRY in each.settings
-            or each.verdict is Verdict.INVALID
-        ]
-
-    def gaps(self) -> list[str]:
-        gaps = SearchSummary.gaps(self)
-        for name in self.workloads:
-            own = [r for r in self.firsts if r.workload == name and r.run and not r.stopped]
-            conclusive = sum(self.known.verdict(r) is not Verdict.UNKNOWN for r in own)
-            if conclusive < max(1, _CONCLUSIVE_SHARE * len(own)):
-                gaps.append(
-                    f"{conclusive:,} of {len(own):,} lanes of {name} were conclusive, which is too "
-                    "few. Use a longer --budget or --duration."
-                )
-        return gaps
 
     @property
     def configurations(self) -> int:
-        designs = (each.settings["design"] for each in self.firsts if each.run)
+        designs = (each.settings[DESIGN] for each in self.firsts if each.run)
         return len({str((each["workload"], each["choices"])) for each in designs})
 
     @property

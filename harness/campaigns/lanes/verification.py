@@ -6,8 +6,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from harness.campaigns.lanes.findings import IS_THIN, Lane
+from harness.campaigns.lanes.findings import Lane
 from harness.campaigns.shared.campaign import Cell, RunFailure
+from harness.campaigns.shared.repetitions import IS_THIN
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.campaigns.shared.single_run import RunResult, verify_and_report_all
 from harness.campaigns.shared.verification_queue import Interpret

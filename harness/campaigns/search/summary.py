@@ -72,21 +72,13 @@ class SearchSummary:
     @property
     def verdict(self) -> Verdict:
         has_ended = self.state is CampaignState.ENDED
-        return self.known.verdict_of_search(self.counted, is_complete=has_ended and not self.gaps())
-
-    @property
-    def counted(self) -> Sequence[ScenarioResult]:
-        """The runs that the verdict depends on."""
-        return self.results
-
-    def gaps(self) -> list[str]:
-        return self.known.gaps_of_search(self.counted)
+        return self.known.verdict_of_search(self.results, is_complete=has_ended)
 
     @property
     def notes(self) -> list[str]:
         """Why the search is not VALID, apart from its findings."""
         is_unknown = self.verdict is Verdict.UNKNOWN
-        return [*self.state.notes, *(self.gaps() if is_unknown else ())]
+        return [*self.state.notes, *(self.known.gaps_of_search(self.results) if is_unknown else ())]
 
     @property
     def heading(self) -> str:

@@ -1,19 +1,21 @@
 """Known findings: they are reported, but do not affect the verdict of a campaign."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import date
 from typing import Any
 
-from harness.campaigns.shared.repetitions import RETRY
+from harness.campaigns.shared.repetitions import DESIGN, IS_THIN, RETRY, firsts
 from harness.campaigns.shared.scenario_result import ScenarioResult, undecided_gaps
 from harness.core.errors import UsageError
+from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.core.version import numbers
 from verifiers.catalogue.matching import DEFECTS
 from verifiers.verdict.fingerprint import Fingerprint
 
+_CONCLUSIVE_SHARE = 0.2
 _BOUND = re.compile(r"(<|>=)?(\d+(?:\.\d+)*)")
 
 
@@ -117,8 +119,9 @@ class AcceptedFindings:
 
         A run that lacks evidence is tried again, and one of its attempts must be conclusive. The
         last runs are verified too late for that. They are excused if they are at most half.
+        A lane that was only too short counts only towards the share of its workload.
         """
-        ended = [each for each in results if not each.stopped]
+        ended = [each for each in results if not (each.stopped or _is_only_short(each))]
         settled = {_plan_of(r) for r in ended if r.run and self.verdict(r) is Verdict.VALID}
         lacking = [r for r in ended if self.lacks_evidence(r) and _plan_of(r) not in settled]
         gaps = undecided_gaps(results)
@@ -128,7 +131,18 @@ class AcceptedFindings:
                 f"The search is inconclusive: {len(lacking):,} of {len(ended):,} runs lack "
                 f"evidence. The last: {' '.join((unexcused or lacking)[-1].doubts[:1])}"
             )
-        return gaps
+        return [*gaps, *self._gaps_of_workloads(results)]
+
+    def _gaps_of_workloads(self, results: Sequence[ScenarioResult]) -> Iterator[str]:
+        lanes = (each for each in firsts(results) if DESIGN in each.settings)
+        for name, own in by_key(lanes, lambda lane: lane.workload).items():
+            verdicts = [self.verdict(each) for each in own if each.run and not each.stopped]
+            conclusive = sum(verdict is not Verdict.UNKNOWN for verdict in verdicts)
+            if conclusive < max(1, _CONCLUSIVE_SHARE * len(verdicts)):
+                yield (
+                    f"{conclusive:,} of {len(verdicts):,} lanes of {name} were conclusive, which "
+                    "is too few. Use a longer --budget or --duration."
+                )
 
     def lacks_evidence(self, result: ScenarioResult) -> bool:
         """Return whether a run is UNKNOWN for a reason that another attempt can remove."""
@@ -146,6 +160,11 @@ class AcceptedFindings:
         return bool(result.fingerprints) and all(
             self.of(each, kafka=result.kafka) for each in result.fingerprints
         )
+
+
+def _is_only_short(result: ScenarioResult) -> bool:
+    is_first = RETRY not in result.settings
+    return IS_THIN in result.settings and is_first and result.verdict is not Verdict.INVALID
 
 
 def _plan_of(result: ScenarioResult) -> object:

@@ -11,6 +11,10 @@ AGAIN = "again"
 """The extra setting of a repetition: its number."""
 RETRY = "retry"
 """The extra setting of a search's second attempt at a run that lacked evidence."""
+DESIGN = "design"
+"""The setting that only a lane has."""
+IS_THIN = "is_thin"
+"""Marks a lane that was only too short for its faults, so that another attempt would not help."""
 
 
 def with_repetitions(

@@ -1,5 +1,6 @@
 """Findings are counted and shrunk. A function of a lane's design stands for a library's bug."""
 
+import json
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -9,10 +10,12 @@ import pytest
 from faults.client_faults import ClientFaults
 from faults.scheduling.targets import AllBrokers
 from harness.campaigns.lanes.design import Design
-from harness.campaigns.lanes.findings import IS_THIN, Lane, Outcome, findings_of
+from harness.campaigns.lanes.findings import Lane, Outcome, findings_of
 from harness.campaigns.lanes.summary import LaneSummary
 from harness.campaigns.lanes.verification import Executed
+from harness.campaigns.nightly.search_rows import search_rows
 from harness.campaigns.shared.accepted_findings import AcceptedFindings, Known
+from harness.campaigns.shared.repetitions import IS_THIN
 from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.core.scenario import Step
 from harness.core.verdict import Verdict
@@ -60,7 +63,7 @@ def test_a_finding_ends_as_one_line_with_what_it_needs():
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=[each.result for each in outcomes],
-        store=Path("runs"), findings=[finding], most_at_once=1, workloads=(),
+        store=Path("runs"), findings=[finding], most_at_once=1,
     )  # fmt: skip
     *_, line, command = summary.lines()
     assert line.startswith(
@@ -172,20 +175,28 @@ def test_a_lane_is_attempted_again_only_if_that_can_help(result, attempt):
 
 
 @pytest.mark.parametrize(
-    ("workloads", "verdict"),
-    [(["send_poll"], Verdict.VALID), (["send_poll", "consumer_group"], Verdict.UNKNOWN)],
+    ("second", "verdict"), [("consumer_group", Verdict.VALID), ("send_poll", Verdict.UNKNOWN)]
 )
-def test_each_workload_needs_a_conclusive_lane(workloads, verdict):
-    results = [replace(outcome(lane(n), False).result, workload="send_poll") for n in (1, 2)]
+def test_each_workload_needs_a_conclusive_lane(second, verdict, tmp_path):
+    results = [
+        replace(outcome(lane(n), False).result, workload=name)
+        for n, name in enumerate(("send_poll", second), start=1)
+    ]
     results += [unknown(lane(n), is_thin=True, workload="consumer_group") for n in (3, 4, 5)]
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
-        most_at_once=1, workloads=workloads,
+        most_at_once=1,
     )  # fmt: skip
 
     assert summary.verdict is verdict
     assert ("0 of 3 lanes of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)
+    (folder := tmp_path / "20270101T000000-search-1").mkdir()
+    summary.write(folder)
+    (folder / "matrix.json").write_text("{}")
+    (folder / "runs.jsonl").write_text("".join(json.dumps(r.document()) + "\n" for r in results))
+    (row,) = search_rows(tmp_path, NONE_KNOWN, limit=1)
+    assert (row.verdict, row.gaps) == (verdict, summary.notes)
 
 
 def test_a_short_retry_does_not_settle_a_lane_that_lacked_evidence():
@@ -194,7 +205,7 @@ def test_a_short_retry_does_not_settle_a_lane_that_lacked_evidence():
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
-        most_at_once=1, workloads=(),
+        most_at_once=1,
     )  # fmt: skip
 
     assert summary.verdict is Verdict.UNKNOWN
