@@ -2,6 +2,7 @@
 
 import logging
 import os
+import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext, suppress
@@ -50,6 +51,9 @@ err = _Messages(stderr=True, highlight=False, soft_wrap=True)
 """Messages go to stderr; stdout is reserved for the requested document."""
 
 
+is_cluster_starting = threading.Event()
+
+
 def say(sentence: str) -> None:
     """Print a message."""
     err.print(_literal(sentence))
@@ -80,8 +84,11 @@ def live_progress() -> Iterator[Progress]:
     status = Live(console=err, refresh_per_second=8, transient=True) if is_live else nullcontext()
     with status as live:
         progress = _ProgressPrinter(live).progress()
-        with report_long_waits(progress.say):
-            yield progress
+        try:
+            with report_long_waits(progress.say):
+                yield progress
+        finally:
+            is_cluster_starting.clear()
 
 
 class _ProgressPrinter:
@@ -108,6 +115,9 @@ class _ProgressPrinter:
         if phase == "start":
             # Each run of a campaign has its own clock and counters.
             self._origin_ns, self._counts_suffix = None, ""
+            is_cluster_starting.set()
+        else:
+            is_cluster_starting.clear()
         self._phase = _PHASE_LABELS.get(phase, phase)
         if self._live is None:
             self._say(f"— {self._phase}")

@@ -162,7 +162,7 @@ def run(
             stop=stop,
         )
 
-    with stoppable() as stop:
+    with stoppable(is_one_run=True) as stop:
         if watch:
             watch_program(scenario, runner_of, store=store, master=master, stop=stop)
             raise typer.Exit(INTERRUPTED)

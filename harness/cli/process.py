@@ -29,15 +29,19 @@ def interrupt(*_: object) -> NoReturn:
 def stoppable(
     message: str = "SIGNAL: stopping the load, healing all faults and verifying the history. "
     "Send it again to heal and exit without verifying.",
+    *,
+    is_one_run: bool = False,
 ) -> Iterator[threading.Event]:
     """Yield an event that the first Ctrl-C or SIGTERM sets; a second signal interrupts at once.
 
-    The first signal prints `message`, with the signal's name in place of SIGNAL.
+    The first signal prints `message`, with the signal's name in place of SIGNAL. With
+    `is_one_run`, it also interrupts the start of the cluster, when there is nothing to verify.
     """
     stop = threading.Event()
 
     def handle(number: int, _: object) -> None:
-        if stop.is_set():
+        if stop.is_set() or (is_one_run and console.is_cluster_starting.is_set()):
+            stop.set()
             interrupt()
         stop.set()
         console.say(message.replace("SIGNAL", signal.Signals(number).name))

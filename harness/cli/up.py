@@ -54,7 +54,7 @@ def up(
             console.say(f"Client properties: {properties}.")
 
     message = "SIGNAL: healing all faults and removing the cluster. Send it again to heal only."
-    with stoppable(message) as stop, console.live_progress() as progress:
+    with stoppable(message, is_one_run=True) as stop, console.live_progress() as progress:
         progress.say(f"scenario {scenario.name} · kafka {scenario.cluster.kafka} · seed {seed}")
         for line in source_lines(scenario):
             progress.say(line)

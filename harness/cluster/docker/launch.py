@@ -2,7 +2,7 @@
 
 import logging
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -27,6 +27,7 @@ from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
 from harness.cluster.docker.loop_disks import create_disks, disk_labels
 from harness.cluster.docker.security import Security, make_security
 from harness.cluster.docker.start_checks import StartChecks
+from harness.cluster.docker.start_wait import await_start
 from harness.cluster.docker.topology import (
     OFFSETS_PARTITIONS,
     TRANSACTIONS_PARTITIONS,
@@ -46,7 +47,6 @@ from harness.core.errors import ClusterBroken, EnvironmentBroken, UsageError, Wa
 from harness.core.secrets.masking import MASKS
 from harness.core.support.progress import Say
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
-from harness.core.wait import wait_until
 from harness.host.owner import owner
 from harness.provision.derived_images import ensure_cluster_image, ensure_version_images
 from harness.provision.images import ensure_agent_image
@@ -54,9 +54,9 @@ from harness.provision.routes import is_in_use
 
 log = logging.getLogger(__name__)
 
-_COMPOSE_S = 120.0
-_USER_COMPOSE_S = 900.0  # a user's file may have more images to pull and build
-_READY_S = 120.0
+_COMPOSE_S = 900.0
+"""A user's file may have images to pull and build, and the engine may be overloaded."""
+_LOG_LINES = 200
 
 # As GroupCoordinator and TransactionStateManager create them in every version.
 _OFFSETS = {"cleanup.policy": "compact", "segment.bytes": "104857600"}
@@ -128,7 +128,7 @@ def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluste
             _write_compose_file(topology, folder),
             labels=run_labels,
             copies=copies,
-            limit_s=_USER_COMPOSE_S if spec.compose else _COMPOSE_S,
+            limit_s=_COMPOSE_S,
             is_private=topology.shown is not None,
         )
         started_at = time.monotonic()
@@ -185,7 +185,7 @@ def _await_ready(cluster: DockerCluster, started_at: float, say: Say) -> None:
     cluster.admin.create_topic(
         TopicSpec(name=PROBE_TOPIC, partitions=1, replication_factor=replication_factor)
     )
-    cluster.await_full_isr([PROBE_TOPIC], timeout_s=_READY_S)
+    _await(cluster, lambda: cluster.has_full_isr([PROBE_TOPIC]), "full in-sync replicas")
     _reject_unknown_brokers(cluster)
     cluster.timing_s["ready"] = time.monotonic() - started_at
     settings = {broker.node_id: _broker_config(cluster, broker) for broker in cluster.brokers}
@@ -218,7 +218,19 @@ def _await_registered(cluster: DockerCluster) -> None:
         checks.check()
         return cluster.registered(timeout_s=1.0) >= expected
 
-    wait_until(all_registered, timeout_s=_READY_S, what="all brokers to register", interval_s=0.1)
+    _await(cluster, all_registered, "all brokers to register")
+
+
+def _await(cluster: DockerCluster, condition: Callable[[], bool], what: str) -> None:
+    def last_lines() -> Iterator[bytes]:
+        for node in cluster.nodes:
+            with suppress(ClusterBroken):
+                yield (
+                    cluster.container_log(node, lines=_LOG_LINES)
+                    + cluster.server_log(node).encode()
+                )
+
+    await_start(condition, what, last_lines)
 
 
 def _prefer_extra_controllers(cluster: DockerCluster, zookeeper: ZooKeeper) -> None:
@@ -234,7 +246,7 @@ def _prefer_extra_controllers(cluster: DockerCluster, zookeeper: ZooKeeper) -> N
             zookeeper.remove_controller()
         return active in extra
 
-    wait_until(is_extra, timeout_s=_READY_S, what="an extra controller to be elected")
+    _await(cluster, is_extra, "an extra controller to be elected")
     for topic in internal_topics(cluster.spec):
         cluster.admin.create_topic(topic)
 
