@@ -14,7 +14,7 @@ from verifiers.facts.app.results import _totals
 from verifiers.facts.results.changes import since
 from verifiers.facts.results.parsed import ParsedTopics
 from verifiers.facts.results.plans import inspect_query
-from verifiers.spark.session import tuned
+from verifiers.spark.session import FEW_ROWS, tuned
 
 SUMS = "SELECT who, sum(n) AS n, sum(x) AS x FROM orders GROUP BY who", "SELECT who, n, x FROM out"
 
@@ -139,22 +139,23 @@ ORDERS = [
     in_gate(
         1,
         [
+            "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
             "SELECT key, sum(n), max(at.day), count(tags) FROM orders GROUP BY key",
             "SELECT string(value), n, offset, timestamp FROM orders",
-            "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
             "SELECT count(n) FROM (TABLE orders) HAVING count(key) > 0",
             "SELECT first(n), last(n), last(offset), collect_list(n) FROM orders",
         ],
     ),
 )
-def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect):
+@pytest.mark.parametrize("size", in_gate(1, [1, FEW_ROWS]))
+def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect, size):
     given = Queries(expect=expect, actual="SELECT 1 FROM out")
     own, (whole,) = queries_on(spark, tmp_path, given, {"orders": ORDERS, "out": []})
     cut, results = whole.tables["orders"], []
     cuts = [replace(cut, ends={0: end}) for end in (2, 5, 5, 8, 4)] + [replace(cut, starts={0: 3})]
 
-    with tuned(own.spark, rows=1):
-        for parsed in (None, ParsedTopics(own.spark, min_rows=0)):
+    with tuned(own.spark, rows=size):
+        for parsed in (None, ParsedTopics(own.spark)):
             own.parsed = parsed
             comparisons = (replace(whole, tables={**whole.tables, "orders": each}) for each in cuts)
             results.append([sorted(map(str, own.expected(each).collect())) for each in comparisons])
@@ -168,7 +169,6 @@ def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, t
     given = Queries(expect=union, actual="SELECT n FROM out")
     tables = {"orders": rows((1, 1.0), (1, 2.0)), "out": [{"n": 2}]}
     own, (compared,) = queries_on(spark, tmp_path, given, tables)
-    own.parsed = ParsedTopics(own.spark, min_rows=0)
 
     with tuned(own.spark, rows=1):
         assert own.compare(compared).differences.isEmpty()

@@ -113,6 +113,8 @@ def _outcomes(
         return [], ["The baseline did not confirm the queries."]
     control, *later = app.comparisons
     outcomes, problems = [_control(queries, app, control)], list[str]()
+    for last in [each for each in later if not each.problems][-1:]:
+        queries.read_ahead(last, control)
     for compared in later:
         problems += compared.problems
         try:

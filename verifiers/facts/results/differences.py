@@ -14,6 +14,7 @@ from harness.core.app.queries import FLOAT_ERROR, ROUNDING, Tolerance
 from harness.core.errors import UsageError
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import DOUBLE, TEXT, struct
+from verifiers.spark.session import is_short
 
 _NUMBERS = T.ArrayType(struct(expected=DOUBLE, delta=DOUBLE, slack=DOUBLE))
 DIFFERENCE_SCHEMA = struct(
@@ -97,11 +98,12 @@ def differences(
         UsageError: the results do not have the same columns, or a tolerance fits none.
     """
     pairs, counts = _counted(expected, actual, aggregated, tolerances or {}, summands)
-    grouped = _grouped(counts, pairs).localCheckpoint()
-    total, differing = grouped.agg(F.sum("rows"), F.count("k")).collect()[0]
+    # Most comparisons find nothing. Only a long one is worth keeping before that is known.
+    counts = counts if is_short(counts.sparkSession) else counts.localCheckpoint()
+    total, differing = counts.selectExpr("sum(e)", "count_if(e != a)").collect()[0]
     if not differing:
         return frame_of(expected.sparkSession, [], DIFFERENCE_SCHEMA), total or 0
-    return _described(_matched(grouped, counts, pairs), pairs).localCheckpoint(), total
+    return _explained(counts, pairs).localCheckpoint(), total
 
 
 def planned_differences(
@@ -109,6 +111,10 @@ def planned_differences(
 ) -> DataFrame:
     """Return the rows of `differences` without running a job."""
     pairs, counts = _counted(expected, actual, aggregated, tolerances, _SINGLE)
+    return _explained(counts, pairs)
+
+
+def _explained(counts: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
     return _described(_matched(_grouped(counts, pairs), counts, pairs), pairs)
 
 
@@ -185,12 +191,18 @@ def _entry(pairs: Sequence[_Pair]) -> Column:
 
 
 def _grouped(counts: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
-    """Collect the differing entries of each key `k`. Equal rows form the group with a null key."""
+    """Collect the differing entries of each key `k`."""
     e, a, entry = F.col("e"), F.col("a"), _entry(pairs)
     sides = {"lacking": e > a, "unexpected": e == 0, "repeated": (a > e) & (e > 0)}
-    return counts.groupBy(F.when(e != a, _key(pairs)).alias("k")).agg(
-        F.sum("e").alias("rows"),
-        *(F.sort_array(F.collect_list(F.when(is_, entry))).alias(n) for n, is_ in sides.items()),
+    return (
+        counts.where(e != a)
+        .groupBy(_key(pairs).alias("k"))
+        .agg(
+            *(
+                F.sort_array(F.collect_list(F.when(is_, entry))).alias(n)
+                for n, is_ in sides.items()
+            ),
+        )
     )
 
 

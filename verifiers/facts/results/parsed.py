@@ -1,23 +1,22 @@
-"""Parses each record of a long topic once, although each comparison reads all of it."""
+"""Parses each record of a topic once, although each comparison reads all of it."""
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from shutil import rmtree
 from tempfile import mkdtemp
 from weakref import finalize
 
 from pyspark.errors import AnalysisException
-from pyspark.sql import Column, DataFrame, SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import DataType
 
 from harness.journals.app import TableCut
 from verifiers.facts.results import tables
 from verifiers.facts.results.plans import Reads
-from verifiers.spark.session import is_local
-
-MIN_ROWS = 200_000
-"""Below this, writing a file takes longer than parsing the records again."""
+from verifiers.spark.session import is_short
 
 UNNAMED_COLUMN = "The query reads a column that it does not name."
 """Its error. It must then be executed on the stored rows."""
@@ -29,6 +28,7 @@ _READ_AS = {
     "ids": ("ids", "_ids"),
 }
 """The large columns of the stored rows, with the names by which a query reads each."""
+_Step = Callable[[DataFrame], DataFrame]
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,18 +47,23 @@ class _Progress:
 
 
 class ParsedTopics:
-    """Each method returns what `tables` would, and processes only the rows that are new to it."""
+    """Each method returns what `tables` would, and processes only the rows that are new to it.
 
-    def __init__(self, spark: SparkSession, min_rows: int = MIN_ROWS) -> None:
-        self._spark, self._min_rows = spark, min_rows
+    It keeps the rows of a short history in Spark's memory, and those of a long one in files.
+    """
+
+    def __init__(self, spark: SparkSession) -> None:
+        self._spark = spark
+        self._in_memory: dict[str, _Progress] = {}
         self._typed: dict[str, tuple[str, _Progress]] = {}
         self._last: dict[str, _Progress] = {}
-
-    def applies_to(self, cut: TableCut) -> bool:
-        # The workers of a cluster cannot read this machine's files.
-        return cut.rows >= self._min_rows and is_local(self._spark)
+        self._columns: dict[str, list[Column]] = {}
 
     def last_records(self, file: str, cut: TableCut) -> DataFrame:
+        if is_short(self._spark):
+            rows = self._remembered(file, file, cut, lambda new: new, _with_next)
+            is_last = f"{_is_within(cut)} AND NOT coalesce(next < {_of_partition(cut.ends)}, false)"
+            return rows.where(is_last).drop("next")
         before = self._last.get(file)
         if before and not before.leads_to(cut):
             before = None
@@ -73,31 +78,39 @@ class ParsedTopics:
 
     def typed_rows(self, file: str, cut: TableCut, reads: Reads) -> DataFrame:
         """Return the stored rows with the column `tables.FIELDS`, as far as `reads` needs."""
-        stored = tables.stored_rows(self._spark, file, cut)
         fields = {name: known for name, known in cut.fields.items() if reads.has_column(name)}
         if not fields:
-            return stored
+            return tables.stored_rows(self._spark, file, cut)
         kept = [*_SMALL, *(name for name, names in _READ_AS.items() if reads.has_column(*names))]
-        layout = repr((file, fields, kept, cut.starts))
+        layout, read = repr((file, fields, kept, cut.starts)), replace(cut, fields=fields)
+        parse = partial(_typed, cut=read, kept=kept)
         try:
-            rows = self._extended(layout, file, replace(cut, fields=fields), kept)
+            if is_short(self._spark):
+                rows = self._remembered(layout, file, read, parse).where(_is_within(cut))
+            else:
+                rows = self._extended(layout, file, read, parse).where(tables.is_within(cut))
         except AnalysisException:
             # Parquet cannot store names that differ only in case.
-            return stored
-        rows = rows.where(tables.is_within(cut))
-        parsed = (
-            F.col(f"f{list(fields).index(name)}").alias(name)
-            if name in fields
-            else _unread(tables.spark_type(known)).alias(name)
-            for name, known in cut.fields.items()
-        )
-        return rows.select(
-            *(each.name if each.name in kept else _unread(each.dataType).alias(each.name)
-              for each in stored.schema),
-            F.struct(*parsed).alias(tables.FIELDS),
-        )  # fmt: skip
+            return tables.stored_rows(self._spark, file, cut)
+        if (key := repr((layout, cut.fields))) not in self._columns:
+            self._columns[key] = _as_stored(cut, list(fields), kept)
+        return rows.select(*self._columns[key])
 
-    def _extended(self, layout: str, file: str, cut: TableCut, kept: list[str]) -> DataFrame:
+    def _remembered(
+        self, layout: str, file: str, cut: TableCut, parse: _Step, finish: _Step = lambda rows: rows
+    ) -> DataFrame:
+        """Return at least the rows of a cut. `parse` gets the new rows, and `finish` all."""
+        before = self._in_memory.get(layout)
+        if before and _Progress(cut, before.rows).leads_to(before.cut):
+            return before.rows
+        before = before if before and before.leads_to(cut) else None
+        rows = parse(tables.stored_rows(self._spark, file, before.rest_of(cut) if before else cut))
+        rows = before.rows.select(*rows.columns).union(rows) if before else rows
+        rows = finish(rows.coalesce(1)).localCheckpoint()
+        self._in_memory[layout] = _Progress(cut, rows)
+        return rows
+
+    def _extended(self, layout: str, file: str, cut: TableCut, parse: _Step) -> DataFrame:
         """Append the rows that the Parquet folder of a layout lacks, and return all of it."""
         path, before = self._typed.get(layout, ("", None))
         if before and _Progress(cut, before.rows).leads_to(before.cut):
@@ -106,17 +119,53 @@ class ParsedTopics:
             folder = mkdtemp(prefix="kafka-chaos-")
             finalize(self, rmtree, folder, ignore_errors=True)
             path, before = Path(folder).as_uri(), None
-        new = tables.stored_rows(self._spark, file, before.rest_of(cut) if before else cut)
-        record = new.select(*kept, tables.parsed_fields(cut).alias("r"))
-        typed = record.select(
-            *kept, *(record["r"][name].alias(f"f{n}") for n, name in enumerate(cut.fields))
-        )
+        typed = parse(tables.stored_rows(self._spark, file, before.rest_of(cut) if before else cut))
         # If this fails, the folder may have some of the rows.
         self._typed.pop(layout, None)
         typed.write.mode("append").option("compression", "none").parquet(path)
         rows = self._spark.read.schema(typed.schema).parquet(path)
         self._typed[layout] = path, _Progress(cut, rows)
         return rows
+
+
+def _typed(rows: DataFrame, cut: TableCut, kept: list[str]) -> DataFrame:
+    record = rows.select(*kept, tables.parsed_fields(cut).alias("r"))
+    return record.select(
+        *kept, *(record["r"][name].alias(f"f{n}") for n, name in enumerate(cut.fields))
+    )
+
+
+def _as_stored(cut: TableCut, fields: list[str], kept: list[str]) -> list[Column]:
+    """Return the columns that lead from `_typed` to the stored rows with `tables.FIELDS`."""
+    parsed = (
+        F.col(f"f{fields.index(name)}") if name in fields else _unread(tables.spark_type(known))
+        for name, known in cut.fields.items()
+    )
+    return [
+        *(
+            F.col(f.name) if f.name in kept else _unread(f.dataType).alias(f.name)
+            for f in tables.STORED
+        ),
+        F.struct(*(each.alias(name) for each, name in zip(parsed, cut.fields, strict=True))).alias(
+            tables.FIELDS
+        ),
+    ]
+
+
+def _with_next(rows: DataFrame) -> DataFrame:
+    """Add the offset of the `next` row of each key, which shows the last one of any cut."""
+    of_key = Window.partitionBy("partition", "key").orderBy("offset")
+    return rows.withColumn("next", F.lead("offset").over(of_key))
+
+
+def _is_within(cut: TableCut) -> str:
+    """Spark compiles numbers into its code, but not a map, so all cuts share the same code."""
+    return f"offset < {_of_partition(cut.ends)}"
+
+
+def _of_partition(offsets: Mapping[int, int]) -> str:
+    pairs = "".join(f", {number}, {offset}L" for number, offset in offsets.items())
+    return f"try_element_at(map(-1, 0L{pairs}), partition)"
 
 
 def _unread(own: DataType) -> Column:

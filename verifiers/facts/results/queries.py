@@ -1,7 +1,9 @@
 """Executes a user's queries for one comparison."""
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 
 from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
@@ -22,6 +24,7 @@ from verifiers.facts.results.plans import Reads, aggregated_columns, check_repea
 from verifiers.facts.results.unreadable import unreadable_records, with_control_types
 from verifiers.spark.arrow import frame_of
 from verifiers.spark.plans import union
+from verifiers.spark.session import is_local, is_short
 
 _SETTINGS = {
     "spark.sql.runSQLOnFiles": "false",
@@ -57,7 +60,7 @@ class ResultQueries:
     Attributes:
         aggregated: after a comparison, the positions of the result's aggregated columns.
         summands: those of the last comparison that needed them.
-        parsed: what earlier comparisons have left of long topics. None reads them again.
+        parsed: what earlier comparisons have left of the topics. None reads them again.
     """
 
     def __init__(self, spark: SparkSession, spec: AppSpec, files: Sequence[str]) -> None:
@@ -69,7 +72,8 @@ class ResultQueries:
         self._files = dict(zip(spec.tables, files, strict=True))
         self._views, self._queries = tables.view_names(spec), spec.queries or Queries()
         self.tolerances = self._queries.tolerances()
-        self.parsed: ParsedTopics | None = ParsedTopics(self.spark)
+        # The workers of a cluster cannot read this machine's files.
+        self.parsed = ParsedTopics(self.spark) if is_local(spark) else None
         self._reads: dict[str, Reads] = {}
 
     def is_forbidden(self) -> Column:
@@ -99,6 +103,29 @@ class ResultQueries:
                     copied = self._filtered(compared, None, counts_copies=True)
                     rows = self._milder(rows, differences(*copied, ())[0])
             return Outcome(differences=rows, expected=count // len(self.spec.stated_rule or ()))
+        typed, reads = self._typed(compared, control), self.reads_of_outputs()
+        try:
+            rows, count = self._differences(typed)
+        except QueryError as error:
+            if not (control and error.is_conversion):
+                raise
+            rows, count = self._unconverted(typed, error)
+        for name in filter(self.reads_output, self.spec.outputs):
+            cut, stored = typed.tables[name], partial(self._stored, name, typed, None)
+            if (own := unreadable_records(stored, name, compared.tables[name], cut, reads)) is None:
+                continue
+            with failure_of("A query"):
+                rows = rows.union(own).localCheckpoint()
+        return Outcome(differences=rows, expected=count)
+
+    def read_ahead(self, last: AppCompared, control: AppCompared) -> None:
+        """Parse the records of all comparisons up to the last one at once."""
+        with suppress(UsageError):
+            if self.parsed and is_short(self.spark):
+                self.results(last if self._queries.where else self._typed(last, control))
+
+    def _typed(self, compared: AppCompared, control: AppCompared | None) -> AppCompared:
+        """Return the comparison with the types in which its outputs are read."""
         reads, before = self.reads_of_outputs(), control or compared
         cuts = {
             name: with_control_types(name, compared.tables[name], before.tables[name], reads)
@@ -108,20 +135,7 @@ class ResultQueries:
         if is_wider and not self._is_valid(replace(compared, tables={**compared.tables, **cuts})):
             # A fraction has appeared where the query needs an integer.
             cuts = {n: replace(cut, fields=before.tables[n].fields) for n, cut in cuts.items()}
-        typed = replace(compared, tables={**compared.tables, **cuts})
-        try:
-            rows, count = self._differences(typed)
-        except QueryError as error:
-            if not (control and error.is_conversion):
-                raise
-            rows, count = self._unconverted(typed, error)
-        for name, cut in cuts.items():
-            stored = tables.stored_rows(self.spark, self._files[name], cut)
-            if (own := unreadable_records(stored, name, compared.tables[name], cut, reads)) is None:
-                continue
-            with failure_of("A query"):
-                rows = rows.union(own).localCheckpoint()
-        return Outcome(differences=rows, expected=count)
+        return replace(compared, tables={**compared.tables, **cuts})
 
     def results(
         self, compared: AppCompared, damaged: Damaged | None = None
@@ -267,20 +281,18 @@ class ResultQueries:
         unknown: Column | None,
     ) -> DataFrame:
         name, view = self._views[text]
-        file, cut, rows = (
-            self._files[name],
-            compared.tables[name],
-            self._stored(name, compared, damaged),
-        )
+        file, cut = self._files[name], compared.tables[name]
         # The other tables do not grow: each comparison has rows of its own.
         is_topic = name not in (FEED, DUMP, ENDPOINT) and not (damaged or reads.is_ordered)
-        parsed = self.parsed if is_topic and self.parsed and self.parsed.applies_to(cut) else None
+        if is_topic and self.parsed:
+            if view == "latest":
+                rows = tables.latest(self.parsed.last_records(file, cut))
+            else:
+                rows = self.parsed.typed_rows(file, cut, reads)
+            return tables.decoded(rows, cut, compared.closing_ms)
+        rows = self._stored(name, compared, damaged)
         if view == "latest":
-            rows = tables.latest(
-                parsed.last_records(file, cut) if parsed else tables.last_records(rows)
-            )
-        elif parsed:
-            rows = parsed.typed_rows(file, cut, reads)
+            rows = tables.latest(tables.last_records(rows))
         elif view == "unconfirmed":
             rows = rows.where("is_unknown")
         elif name == FEED and unknown is not None:
@@ -305,9 +317,10 @@ class ResultQueries:
         with failure_of(flag):
             for name in reads.tables:
                 # A name that the query defines must not find a table of Spark's catalogue either.
-                view = self.spark.range(0)
                 if name in self._views:
                     view = self._view(name, reads, compared, damaged, unknown)
+                else:
+                    view = self.spark.range(0)
                 view.createOrReplaceTempView(f"`{name}`")
             result = self.spark.sql(_bare(text))
         check_repeatable(flag, text, result)

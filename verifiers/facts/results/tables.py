@@ -3,6 +3,8 @@
 import math
 import re
 from collections.abc import Mapping
+from dataclasses import replace
+from functools import reduce
 from typing import Any
 
 from pyspark.sql import Column, DataFrame, SparkSession, Window
@@ -18,6 +20,7 @@ from harness.journals.app import TableCut
 from verifiers.spark.places import packed_place
 from verifiers.spark.session import FEW_ROWS, is_short
 
+STORED = from_arrow_schema(TABLE_SCHEMA)
 FIELDS = "(fields)"
 """The column with the fields of a value that has been parsed."""
 KEY_COLUMNS = [f"{p}{name}" for name in ("key", "window_start", "window_end") for p in ("", "_")]
@@ -27,6 +30,9 @@ _TYPES: Mapping[str, T.DataType] = {
     "boolean": T.BooleanType(), "long": T.LongType(), "double": T.DoubleType(),
     "binary": T.BinaryType(), "timestamp": T.TimestampType(), "date": T.DateType(),
 }  # fmt: skip
+_MOST_SELECTIONS = 256
+_SELECTIONS: dict[str, list[list[Column]]] = {}
+"""Those of `decoded`, which take dozens of calls to the JVM."""
 
 
 def view_names(spec: AppSpec) -> dict[str, tuple[str, str]]:
@@ -43,7 +49,7 @@ def view_names(spec: AppSpec) -> dict[str, tuple[str, str]]:
 
 def stored_rows(spark: SparkSession, file: str, cut: TableCut) -> DataFrame:
     """Return the rows of a file that belong to one comparison."""
-    rows = spark.read.schema(from_arrow_schema(TABLE_SCHEMA)).parquet(file).where(is_within(cut))
+    rows = spark.read.schema(STORED).parquet(file).where(is_within(cut))
     # A single partition is grouped and joined without a shuffle.
     return rows.coalesce(1) if is_short(spark) else rows
 
@@ -99,6 +105,16 @@ def decoded(rows: DataFrame, cut: TableCut, closing_ms: int | None) -> DataFrame
 
     A field takes the name without the underscore.
     """
+    has_fields = FIELDS in rows.columns
+    key = repr((replace(cut, rows=0, unknown=0, ends={}, starts=None), closing_ms, has_fields))
+    if key not in _SELECTIONS:
+        if len(_SELECTIONS) >= _MOST_SELECTIONS:
+            _SELECTIONS.clear()
+        _SELECTIONS[key] = _selections(cut, closing_ms, has_fields=has_fields)
+    return reduce(lambda each, columns: each.select(*columns), _SELECTIONS[key], rows)
+
+
+def _selections(cut: TableCut, closing_ms: int | None, *, has_fields: bool) -> list[list[Column]]:
     own = {
         "key": decoded_key(cut),
         "value": scalar(F.col("value"), "text" if cut.fields else cut.value),
@@ -113,10 +129,10 @@ def decoded(rows: DataFrame, cut: TableCut, closing_ms: int | None) -> DataFrame
     named = {**own, **{f"_{name}": column for name, column in own.items()}}
     others = {name: column for name, column in named.items() if name not in taken}
     if not cut.fields:
-        return rows.select(*(column.alias(name) for name, column in others.items()))
-    fields = F.col(f"`{FIELDS}`") if FIELDS in rows.columns else parsed_fields(cut)
-    parsed = rows.select(fields.alias(FIELDS), *(c.alias(name) for name, c in others.items()))
-    return parsed.select(f"`{FIELDS}`.*", *others)
+        return [[column.alias(name) for name, column in others.items()]]
+    fields = F.col(f"`{FIELDS}`") if has_fields else parsed_fields(cut)
+    parsed = [fields.alias(FIELDS), *(c.alias(name) for name, c in others.items())]
+    return [parsed, list(map(F.col, (f"`{FIELDS}`.*", *others)))]
 
 
 def scalar(content: Column, encoding: str) -> Column:

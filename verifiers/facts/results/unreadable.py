@@ -3,7 +3,7 @@
 Spark reads a broken record, or a value of another type, as null. A sum or a filter would drop it.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import reduce
 from operator import or_
@@ -57,7 +57,7 @@ def _widened(known: Any, later: object) -> Any:  # noqa: ANN401 (a type, as in `
 
 
 def unreadable_records(
-    rows: DataFrame, name: str, cut: TableCut, typed: TableCut, reads: Reads
+    rows: Callable[[], DataFrame], name: str, cut: TableCut, typed: TableCut, reads: Reads
 ) -> DataFrame | None:
     """Return those of a table's stored rows as differences; None if it cannot have any.
 
@@ -81,7 +81,7 @@ def unreadable_records(
         return None
     shown_key = F.concat(F.lit("key "), _shown(key), F.lit(": "))
     record = F.concat_ws("", shown_key, _shown(value))
-    return rows.where(reduce(or_, conditions)).select(
+    return rows().where(reduce(or_, conditions)).select(
         F.lit(f"a record of {table_name(name)}").alias("row"), F.lit(UNREADABLE).alias("kind"),
         F.lit("the format and the types of the other records").alias("expected"),
         record.alias("actual"), F.lit("").alias("difference"), record.alias("signature"),
