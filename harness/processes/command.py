@@ -8,7 +8,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import IO
 
+import psutil
+
 from harness.core.secrets.commands import with_passwords
+from harness.host.environment import users_environment
 from harness.processes import supervisor
 
 Stream = int | IO[bytes] | None
@@ -34,13 +37,14 @@ class ShellCommand:
         stderr: Stream = None,
     ) -> None:
         command = with_passwords(command)
+        self._is_own: dict[int, bool] = {}
         watched, held = os.pipe()
         self._held = os.fdopen(held, "wb")
         try:
             self.process = subprocess.Popen(  # noqa: S603 (the user's command)
                 [sys.executable, "-P", supervisor.__file__, str(watched), command],
                 # Buffered lines would be late, or lost when the program is killed.
-                env={"PYTHONUNBUFFERED": "1", **os.environ, **variables},
+                env={"PYTHONUNBUFFERED": "1", **users_environment(), **variables},
                 cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr, pass_fds=(watched,),
                 start_new_session=True,
             )  # fmt: skip
@@ -50,6 +54,27 @@ class ShellCommand:
     def states(self) -> Mapping[int, str]:
         """Return psutil's status of each of its processes, by pid."""
         return supervisor.descendants(self.process.pid) if self.process.poll() is None else {}
+
+    def pids(self) -> list[int]:
+        """Return its processes, for watching them. It examines each pid of the machine only once.
+
+        A pid may have been used again since the last call, so send no signal to these.
+        """
+        if self.process.poll() is not None:
+            return []
+        root, known, present = self.process.pid, dict(self._is_own), psutil.pids()
+
+        def is_own(pid: int) -> bool:
+            if pid not in known:
+                known[pid] = False
+                with suppress(OSError, psutil.Error):
+                    parent = psutil.Process(pid).ppid()
+                    known[pid] = root in (parent, os.getsid(pid)) or is_own(parent)
+            return known[pid]
+
+        known |= {0: False, root: False}
+        self._is_own = {pid: is_own(pid) for pid in present}
+        return [pid for pid in present if known[pid]]
 
     def signal(self, number: int) -> None:
         """Send a signal to all of its processes."""

@@ -15,6 +15,7 @@ from typing import IO, Protocol
 from harness.core.clients.library import CLIENT_COMMAND, ClientRuntime
 from harness.core.secrets.commands import password_variables
 from harness.core.workload import ClientSpec
+from harness.host.environment import users_environment
 from harness.processes.masked_log import MaskedLog
 from harness.run.forks import Forks
 
@@ -127,7 +128,7 @@ def _popen(
 
 def _environment(runtime: ClientRuntime) -> dict[str, str]:
     # By default, a Go program that panics prints only one goroutine.
-    variables = {"GOTRACEBACK": "all", **os.environ, **password_variables()}
+    variables = {"GOTRACEBACK": "all", **users_environment(), **password_variables()}
     if runtime.packages is not None:
         others = [variables["PYTHONPATH"]] if variables.get("PYTHONPATH") else []
         variables["PYTHONPATH"] = os.pathsep.join([str(runtime.packages), *others])

@@ -51,8 +51,11 @@ def _computed(frame: DataFrame) -> DataFrame:
 
     A checkpoint also removes the lineage of the RDD, which every task would deserialise.
     """
+    planned = frame._jdf.coalesce(1)
+    if planned.queryExecution().optimizedPlan().maxRows().toString() == "Some(0)":
+        return _KeptFrame(nothing_like(frame)._jdf, frame.sparkSession, lambda _: None, 0)
     # If the count below computed the rows, its tasks would not get the session's SQL settings.
-    rows = frame._jdf.coalesce(1).localCheckpoint(True)  # noqa: FBT003  (Java: eager)
+    rows = planned.localCheckpoint(True)  # noqa: FBT003  (Java: eager)
     stored = rows.logicalPlan().rdd()
     size = stored.count()
     if size == 0:

@@ -27,6 +27,7 @@ from pyspark.sql import SparkSession
 
 from harness.core.errors import EnvironmentBroken, SparkEnded
 from harness.host.cache import cache_folder
+from harness.host.environment import overridden
 from harness.host.java import find_java
 from verifiers.spark import storage
 from verifiers.spark.errors import first_line
@@ -121,14 +122,8 @@ def _environment(java: Path, master: str) -> Iterator[None]:
         "JAVA_HOME": str(java.parent.parent),
         "PYTHONPATH": os.pathsep.join(dict.fromkeys(filter(None, paths))),
     }
-    before = {name: os.environ[name] for name in wanted if name in os.environ}
-    os.environ.update(wanted)
-    try:
+    with overridden(wanted):
         yield
-    finally:
-        for name in wanted:
-            del os.environ[name]
-        os.environ.update(before)
 
 
 def archive_of(java: Path) -> Path:

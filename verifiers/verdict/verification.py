@@ -56,6 +56,7 @@ from verifiers.run_folder.sealed import Files
 from verifiers.run_folder.shared_job import MEMBER, JobRun, assigned_to_members
 from verifiers.spark import storage
 from verifiers.spark.arrow import frame_of
+from verifiers.spark.calls import releasing_later
 from verifiers.spark.errors import SPARK_ERRORS, first_line, is_unreadable
 from verifiers.spark.plans import keep
 from verifiers.spark.session import FEW_ROWS, TINY_ROWS, in_service, is_short, tuned
@@ -144,6 +145,7 @@ class Verification:
         with (
             in_service(self.context.spark),
             _unreadable_named([LargeFiles.of(member.run.path).home for member in self.members]),
+            releasing_later(self.context.spark),
             tuned(self.context.spark, rows=rows),
             ExitStack() as cleanup,
         ):

@@ -9,6 +9,7 @@ from verifiers.checks.details import columns
 @checker(
     "app-crash",
     severity=Severity.DELAYED,
+    skip_if_empty="app_crashes",
     one="time the program crashed",
     many="times the program crashed",
 )

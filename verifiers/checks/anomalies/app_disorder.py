@@ -9,6 +9,7 @@ from verifiers.checks.details import columns, input_span
 @checker(
     "app-disorder",
     severity=Severity.DISORDERED,
+    skip_if_empty="app_disorder",
     one="input reached the program's output after a later one with its key",
     many="inputs reached the program's output after later ones with their key",
     kind_phrases={

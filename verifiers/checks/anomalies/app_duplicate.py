@@ -9,6 +9,7 @@ from verifiers.checks.details import columns, input_span
 @checker(
     "app-duplicate",
     severity=Severity.DIFFERENT,
+    skip_if_empty="app_repeats",
     one="input reached the program's output more than once",
     many="inputs reached the program's output more than once",
 )

@@ -11,6 +11,7 @@ from verifiers.facts.app.suspects import NEAR_NS
 @checker(
     "app-missing",
     severity=Severity.LOST,
+    skip_if_empty="app_absent",
     one="input never reached the program's output",
     many="inputs never reached the program's output",
     kind_phrases={

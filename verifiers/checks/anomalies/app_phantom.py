@@ -10,6 +10,7 @@ from verifiers.checks.details import columns
 @checker(
     "app-phantom",
     severity=Severity.FALSE,
+    skip_if_empty="app_phantoms",
     one="id reached the program's output although its input was not written",
     many="ids reached the program's output although their inputs were not written",
 )

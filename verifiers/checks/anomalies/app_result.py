@@ -12,6 +12,7 @@ from verifiers.facts.causes.time_limits import overdue
 @checker(
     RESULT,
     severity=Severity.LOST,
+    skip_if_empty="app_wrong_rows",
     one="difference from the expected result",
     many="differences from the expected result",
     kind_phrases={

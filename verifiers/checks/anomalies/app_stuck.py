@@ -11,6 +11,7 @@ from verifiers.facts.causes.time_limits import overdue
 @checker(
     "app-stuck",
     severity=Severity.PASSED_OVER,
+    skip_if_all_empty=("app_absent", "app_hangs"),
     one="input was not processed, because the program stopped making progress",
     many="inputs were not processed, because the program stopped making progress",
     kind_phrases={

@@ -3,7 +3,7 @@
 docs/guides/applications.md describes the public ones.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import numpy as np
 from pyspark.sql import DataFrame
@@ -21,7 +21,7 @@ from verifiers.facts.causes import app as causes
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
 from verifiers.facts.scanning.scan import Numbers
 from verifiers.run_folder.shared_job import number_of
-from verifiers.spark.arrow import frame_of, nothing_like
+from verifiers.spark.arrow import frame_of
 from verifiers.spark.plans import keep, union
 
 APPLICATION = "application"
@@ -64,19 +64,20 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     # An aggregate may repeat ids on purpose, and the queries check those of a filter.
     topics = [member.named(topic) for member, app in queried for topic in app.spec.inputs]
     followed = few.where(~F.col("topic").isin(topics)) if topics else few
-    assert inputs.history.outputs is not None  # noqa: S101 (the history of a run folder has it)
-    vanished = suspects.vanished_frame(spark, inputs.history.outputs, apps)
-    candidates = {
-        "app-missing": suspects.absent(
-            followed, runs, suspects.pending_frame(spark, apps), vanished
+    recorded = inputs.history.outputs
+    assert recorded is not None  # noqa: S101 (the history of a run folder has it)
+    candidates: dict[str, Callable[[], DataFrame]] = {
+        "app-missing": lambda: suspects.absent(
+            followed, runs, suspects.pending_frame(spark, apps),
+            suspects.vanished_frame(spark, recorded, apps),
         ),
-        "app-stuck": suspects.hangs(spark, apps, runs, inputs.history.outputs),
-        "app-crash": suspects.crashes(spark, apps, runs),
-        "app-duplicate": suspects.repeats(followed, runs),
-        "app-disorder": suspects.disorder(ids, outputs, runs),
-        "app-phantom": suspects.phantoms(followed, runs),
-        RESULT: union(wrong) if wrong else frame_of(spark, [], WRONG_ROWS_SCHEMA),
-    }
+        "app-stuck": lambda: suspects.hangs(spark, apps, runs, recorded),
+        "app-crash": lambda: suspects.crashes(spark, apps, runs),
+        "app-duplicate": lambda: suspects.repeats(followed, runs),
+        "app-disorder": lambda: suspects.disorder(ids, outputs, runs),
+        "app-phantom": lambda: suspects.phantoms(followed, runs),
+        RESULT: lambda: union(wrong) if wrong else frame_of(spark, [], WRONG_ROWS_SCHEMA),
+    }  # fmt: skip
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),
@@ -87,16 +88,15 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-phantom": any(t["phantoms"] for t in totals),
         RESULT: bool(wrong),
     }
+    # The checker app-stuck reads both frames, and more than their declared columns.
+    if may_have_rows["app-missing"] or may_have_rows["app-stuck"]:
+        may_have_rows |= {"app-missing": True, "app-stuck": True}
     found = {
-        name: keep(frame)
-        for name, frame in candidates.items()
+        name: keep(plan())
+        for name, plan in candidates.items()
         if inputs.exact or may_have_rows[name]
     }
-    groups = summary.group_violations(found)
-
-    def rows_of(anomaly: str) -> DataFrame:
-        return found[anomaly] if anomaly in found else nothing_like(candidates[anomaly])
-
+    groups, rows_of = summary.group_violations(found), found.get
     return FeatureFrames(
         by_name={
             "app_inputs": ids,
