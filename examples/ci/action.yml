@@ -1,9 +1,9 @@
-# Copy this folder to .github/actions/kafka-chaos in your service's repository, and add to a job:
+# `kafka-chaos init --ci github` writes this file to .github/actions/kafka-chaos. Add to a job:
 #
 #     - uses: ./.github/actions/kafka-chaos
 #       with: {wheel: "${{ vars.KAFKA_CHAOS_WHEEL }}", scenario: chaos.yaml}
 name: kafka-chaos
-description: Runs a scenario file, and publishes its JUnit file, its report and the program's logs
+description: Runs a scenario file, and publishes its JUnit file, its report and what repeats the run
 
 inputs:
   wheel:
@@ -40,12 +40,32 @@ runs:
         distribution: temurin
         java-version: "17"
         overwrite-settings: false
+    - id: restored
+      uses: actions/cache/restore@v5
+      with:
+        path: ${{ runner.temp }}/kafka-chaos-cache
+        key: kafka-chaos-${{ runner.os }}-${{ runner.arch }}
+        restore-keys: kafka-chaos-${{ runner.os }}-${{ runner.arch }}-
     - run: '"$GITHUB_ACTION_PATH/run-scenario" "$WHEEL" "$SCENARIO"'
       shell: bash
       env:
         CHAOS_PYTHON: ${{ steps.python.outputs.python-path }}
+        CHAOS_CACHE: ${{ runner.temp }}/kafka-chaos-cache
         WHEEL: ${{ inputs.wheel }}
         SCENARIO: ${{ inputs.scenario }}
+    # A failed run has filled the cache too.
+    - id: cache
+      if: ${{ !cancelled() }}
+      run: |
+        if [[ -f $RUNNER_TEMP/kafka-chaos-cache/key ]]; then
+          echo "key=kafka-chaos-$RUNNER_OS-$RUNNER_ARCH-$(< "$RUNNER_TEMP/kafka-chaos-cache/key")" >> "$GITHUB_OUTPUT"
+        fi
+      shell: bash
+    - if: ${{ !cancelled() && steps.cache.outputs.key && steps.cache.outputs.key != steps.restored.outputs.cache-matched-key }}
+      uses: actions/cache/save@v5
+      with:
+        path: ${{ runner.temp }}/kafka-chaos-cache
+        key: ${{ steps.cache.outputs.key }}
     - if: ${{ !cancelled() && hashFiles('kafka-chaos-results/summary.md') != '' }}
       run: cat kafka-chaos-results/summary.md >> "$GITHUB_STEP_SUMMARY"
       shell: bash
@@ -57,3 +77,4 @@ runs:
           kafka-chaos-results/junit.xml
           kafka-chaos-results/report.html
           kafka-chaos-results/app/
+          kafka-chaos-results/again/

@@ -1,4 +1,4 @@
-# Copy this folder to ci/kafka-chaos in your service's repository, and add to .gitlab-ci.yml:
+# `kafka-chaos init --ci gitlab` writes this file to ci/kafka-chaos. Add to .gitlab-ci.yml:
 #
 #     include: ci/kafka-chaos/gitlab-ci.yml
 #
@@ -17,8 +17,12 @@ kafka-chaos:
     - apt-get install -y -q --no-install-recommends docker-cli docker-compose docker-buildx default-jre-headless
   script:
     - ci/kafka-chaos/run-scenario "$KAFKA_CHAOS_WHEEL" chaos.yaml
+  cache:
+    key: kafka-chaos
+    paths: [.kafka-chaos-cache/]
+    when: always
   artifacts:
     when: always
-    paths: [kafka-chaos-results/report.html, kafka-chaos-results/app/]
+    paths: [kafka-chaos-results/report.html, kafka-chaos-results/app/, kafka-chaos-results/again/]
     reports:
       junit: kafka-chaos-results/junit.xml

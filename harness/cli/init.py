@@ -1,12 +1,16 @@
 """The `init` command."""
 
+import json
 import shlex
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from harness.cli import console
+from harness.cli.ci_files import CiSystem, write_recipe
 from harness.cli.options import AgentImage, AgentNamespace, Kubernetes
 from harness.cli.scenario_file import FILL_IN, is_scenario_file
 from harness.core.deployment.spec import DEFAULT_AGENT_NAMESPACE, require_kubernetes_names
@@ -23,14 +27,30 @@ def init(
     app_service: Annotated[
         str | None, typer.Option("--app-service", metavar="NAME", help="The service to test.")
     ] = None,
+    app: Annotated[
+        str | None,
+        typer.Option("--app", metavar="COMMAND", help="Instead, the command of your program."),
+    ] = None,
+    ci: Annotated[
+        CiSystem | None, typer.Option("--ci", help="Write the recipe for this CI system.")
+    ] = None,
     kubernetes: Kubernetes = None,
     agent_image: AgentImage = None,
     agent_namespace: AgentNamespace = None,
 ) -> None:
-    """Write a scenario file for your service, a nightly campaign file, or a Kubernetes Role."""
+    """Write a scenario file for your program, a CI recipe, a night file, or a Kubernetes Role."""
     from harness.cli.night_file import TEMPLATE, write_template
     from harness.cli.service_scenario import service_scenario
 
+    has_others = compose or app_service or kubernetes or agent_image or agent_namespace
+    if (ci and (file or app or has_others)) or (app is not None and has_others):
+        raise UsageError("`init` writes one thing at a time: give only --ci, or only --app.")
+    if ci:
+        console.say(f"Wrote {write_recipe(ci)} and its script. Its first lines say how to use it.")
+        return
+    if app is not None:
+        _write_scenario(file or Path("scenario.yaml"), lambda _: _command_scenario(app), context)
+        return
     if kubernetes and not (compose or app_service):
         from harness.cluster.kubernetes.rights import manifest
 
@@ -50,9 +70,24 @@ def init(
         return
     if not compose or not app_service:
         raise UsageError("A scenario file needs both --compose FILE and --app-service NAME.")
+    _write_scenario(file, partial(service_scenario, compose, app_service), context)
+
+
+def _command_scenario(command: str) -> str:
+    return (
+        f"app: {json.dumps(command, ensure_ascii=False)}\n"
+        f"app-input: {FILL_IN}  # the topics that it reads\n"
+        f"app-output: {FILL_IN}  # the topics that it writes\n"
+        "# Tries the cases side by side, in copies of the program. Remove it if they would share\n"
+        "# a database, a folder or a port, or if you add app-dump or app-endpoint.\n"
+        "app-lanes: auto\n"
+    )
+
+
+def _write_scenario(file: Path, text_for: Callable[[Path], str], context: typer.Context) -> None:
     if not is_scenario_file(str(file)):
         raise UsageError(f"The name of a scenario file must end in .yaml, unlike {file}.")
-    _write_with_schema(file, service_scenario(compose, app_service, file), "scenario", context)
+    _write_with_schema(file, text_for(file), "scenario", context)
     name = shlex.quote(str(file))
     console.say(
         f"Wrote {file}. Replace each {FILL_IN} and check each guess. Then run "

@@ -1,11 +1,15 @@
 """The recipes of examples/ci, with stand-ins for Python, Java and the run."""
 
+import os
 import shutil
 import subprocess
 from pathlib import Path
 
 import pytest
 import yaml
+
+from harness.cli.ci_files import write_recipe
+from harness.core.errors import UsageError
 
 RECIPES = Path(__file__).parents[3] / "examples" / "ci"
 STEPS = yaml.safe_load((RECIPES / "action.yml").read_text())["runs"]["steps"]
@@ -46,27 +50,69 @@ def test_java_is_installed_only_if_the_job_has_none_that_suffices(version, is_fo
     assert "steps.java.outputs.found != 'true'" in step_using("setup-java")["if"]
 
 
-def test_both_recipes_keep_the_logs_of_this_runs_program(tmp_path):
-    results = tmp_path / "kafka-chaos-results"
-    program(tmp_path / "bin" / "pip", "")
-    program(
-        tmp_path / "bin" / "kafka-chaos",
-        'mkdir -p "$4/1/app"; echo crashed > "$4/1/app/instance-0.log"\n'
-        'ln -s 1 "$4/latest"; exit 1',
-    )
-    python = program(tmp_path / "python", 'mkdir "$3"; cp -r bin "$3"')
-    program(results / "app" / "instance-7.log", "of an earlier job")
-    job = yaml.safe_load((RECIPES / "gitlab-ci.yml").read_text())["kafka-chaos"]
-
+def run_job(folder):
+    """Return the exit code, and the commands that Python and Docker have got."""
+    (calls := folder / "calls").write_text("")
     done = subprocess.run(
         [RECIPES / "run-scenario", "wheel", "chaos.yaml"],
-        cwd=tmp_path,
-        env={"PATH": "/usr/bin:/bin", "CHAOS_PYTHON": str(python)},
+        cwd=folder,
+        env={"PATH": f"{folder}/bin:/usr/bin:/bin", "CHAOS_PYTHON": str(folder / "python")},
         check=False,
     )
+    return done.returncode, calls.read_text().split()
 
-    assert done.returncode == 1
-    logs = {log.name: log.read_text() for log in (results / "app").iterdir()}
-    assert logs == {"instance-0.log": "crashed\n"}
-    assert "kafka-chaos-results/app/" in job["artifacts"]["paths"]
-    assert "kafka-chaos-results/app/" in step_using("upload-artifact")["with"]["path"].split()
+
+@pytest.fixture
+def job(tmp_path):
+    program(tmp_path / "bin" / "pip", "")
+    program(tmp_path / "bin" / "docker", '[ "$1" != image ] && echo "$1" >> calls')
+    program(
+        tmp_path / "bin" / "kafka-chaos",
+        'mkdir -p "$4/1/app"; ln -s 1 "$4/latest"; cd "$4/1"; echo crashed > app/instance-0.log\n'
+        "touch run.json plan.json app/hang-1.stacks\n"
+        'echo "image: kafka-chaos/broker:4.4.0-ab" > compose.yaml\n'
+        'echo "again: kafka-chaos run --again $4/1 --app-cases x" > summary.md; exit 1',
+    )
+    program(
+        tmp_path / "python", '[ "$1" = -c ] || { echo venv >> calls; mkdir "$3"; cp -r bin "$3"; }'
+    )
+    return tmp_path
+
+
+def test_both_recipes_publish_this_runs_logs_and_what_repeats_it(job):
+    results = job / "kafka-chaos-results"
+    program(results / "app" / "instance-7.log", "of an earlier job")
+    gitlab = yaml.safe_load((RECIPES / "gitlab-ci.yml").read_text())["kafka-chaos"]
+
+    assert run_job(job)[0] == 1
+
+    published = {str(path.relative_to(results)) for path in results.glob("a*/*")}
+    assert published == {
+        "app/instance-0.log",
+        "app/hang-1.stacks",
+        "again/run.json",
+        "again/plan.json",
+    }
+    assert "--again kafka-chaos-results/again --app-cases x" in (results / "summary.md").read_text()
+    for paths in (
+        gitlab["artifacts"]["paths"],
+        step_using("upload-artifact")["with"]["path"].split(),
+    ):
+        assert {"kafka-chaos-results/app/", "kafka-chaos-results/again/"} <= set(paths)
+
+
+def test_a_second_job_takes_the_packages_and_images_from_the_cache(job):
+    assert run_job(job)[1] == ["venv", "save"]
+    assert run_job(job)[1] == ["load"]
+
+
+@pytest.mark.parametrize("system", ["github", "gitlab"])
+def test_init_writes_a_recipe_where_its_own_text_expects_it(system, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    recipe = write_recipe(system)
+
+    assert str(recipe.parent) in recipe.read_text()
+    assert os.access(recipe.with_name("run-scenario"), os.X_OK)
+    with pytest.raises(UsageError, match="already exists"):
+        write_recipe(system)
