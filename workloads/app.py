@@ -22,6 +22,8 @@ FIRST_OBSERVER = 400
 
 _FIRST_RATE_PER_S = 25.0
 """The rate until the first outputs have arrived, and while the program is far behind."""
+_TICK_S = 0.02
+"""At the default rate, the consecutive inputs of a key then share a request."""
 
 
 @workload(APP_WORKLOAD)
@@ -85,6 +87,7 @@ class App(AppSettings):
             "app_formats": asdict(formats),
             "rate_per_s": self.rate_per_s / formats.producers,
             "first_rate_per_s": min(_FIRST_RATE_PER_S, self.rate_per_s) / formats.producers,
+            "tick_s": _TICK_S,
             # An added partition would move keys, and their order with them.
             "follows_partitions": False,
         }
@@ -122,8 +125,10 @@ class App(AppSettings):
         )  # fmt: skip
 
     def _observers(self) -> list[ClientSpec]:
+        # A fetch returns as soon as there is a record, so a longer wait only saves requests.
+        config = consumer_config("read_committed") | {"fetch.wait.max.ms": 500}
         kinds: list[dict[str, Any]] = [
-            {"outputs": self.output_topics, "config": consumer_config("read_committed")},
+            {"outputs": self.output_topics, "config": config},
             {"outputs": [DUMP] if self.app_dump else [], "command": self.app_dump},
             {
                 "outputs": [ENDPOINT] if self.app_endpoint else [],

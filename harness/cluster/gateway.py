@@ -91,6 +91,9 @@ class Gateway:
             raise ClusterBroken(f"The gateway has failed: {reply['error']}")
         return reply
 
+    def cpu_s(self) -> float:
+        return self._child.cpu_s()
+
     def log_lines(self) -> list[str]:
         return self._child.error_lines()
 

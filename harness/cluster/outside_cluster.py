@@ -1,6 +1,6 @@
 """A cluster that was started elsewhere and is reachable only as a client."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import replace
 from functools import cache, partial
@@ -13,12 +13,15 @@ from confluent_kafka.admin import AdminClient
 from harness.cluster import own_names
 from harness.cluster.agentless_cluster import AgentlessCluster, unavailable
 from harness.cluster.gateway import Gateway, OwnNames
+from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.cluster.protocol.broker_socket import BrokerSocket
+from harness.cluster.protocol.metadata import Watermark
 from harness.core.cluster import Address, Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.support.progress import Say
+from harness.core.view import Partition
 from harness.core.wait import occurs
 from harness.security.access import Access
 from harness.security.oauth import check_token_endpoint
@@ -95,6 +98,38 @@ class PrefixedCluster(OutsideCluster):
             self._guard.trigger()
             raise
         self._guard.dismiss()
+
+
+class CopyCluster(OutsideCluster):
+    """The part of a run's cluster that has the prefix of one lane of a program."""
+
+    def __init__(self, spec: ClusterSpec, folder: Path, whole: KafkaCluster) -> None:
+        addresses = {b.node_id: each for b in whole.brokers if (each := whole.address_of(b))}
+        names = OwnNames(prefix=f"lane-{folder.name}-", readable=spec.readable_topics)
+        with ExitStack() as stack:
+            gateway = stack.enter_context(closing(Gateway(addresses, whole.access)))
+            own = gateway.open(names)
+            super().__init__(spec, folder, own.access, own.addresses())
+            stack.pop_all()
+        self._gateway, self._names, self._close = gateway, names, gateway.close
+
+    def high_watermarks(
+        self, partitions: Sequence[Partition], *, timeout_s: float = 3.0
+    ) -> Mapping[Partition, Watermark]:
+        """Sample none, because only checks of the cluster need them."""
+        del partitions, timeout_s
+        return {}
+
+    def log_ends(self, topic: str) -> dict[int, int]:
+        marks = self.admin.high_watermarks(list(self.admin.partitions(topic)))
+        return {number: mark.offset for (_, number), mark in marks.items()}
+
+    def shut_down(self) -> None:
+        """Its groups stay until the run removes what it has created."""
+        with ExitStack() as stack, suppress(ClusterBroken):
+            stack.callback(self._close)
+            own = (self.admin.all_topic_names() or set()) - {*self.spec.readable_topics}
+            self.admin.delete_topics([name for name in own if not name.startswith("__")])
 
 
 def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:

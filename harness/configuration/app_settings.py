@@ -67,6 +67,23 @@ def check_app(scenario: Scenario) -> None:
         _check_commands(scenario)
         _check_services(scenario, app)
         _check_numbers(scenario)
+        _check_lanes(scenario, app)
+
+
+def _check_lanes(scenario: Scenario, app: AppSpec) -> None:
+    if app.lanes == 1:
+        return
+    cluster, setup = cluster_to_start(scenario), workload_hooks(scenario.workload).app_setup_plan
+    services = read_compose_cluster(cluster).other_services if cluster.compose else {}
+    obstacles = {
+        app.why_no_lanes(): True,
+        f"the services {', '.join(services)}, which all copies would share": services,
+        "--app-feed URL, which leads to only one copy": setup and setup.feed_url,
+        "--port, because each copy needs brokers at ports of its own": cluster.gateway_port,
+        "--faults or another schedule that has no cases": isinstance(scenario.schedule, Mix),
+    }
+    for obstacle in (text for text, applies in obstacles.items() if text and applies):
+        raise UsageError(f"--app-lanes cannot be used with {obstacle}. Give --app-lanes 1.")
 
 
 def _commands(scenario: Scenario) -> Mapping[str, str]:

@@ -12,18 +12,19 @@ VERIFIER_NICENESS = 5
 cores starve the verifier for minutes."""
 
 
-def lower_priority(niceness: int) -> None:
-    """Lower the CPU priority of this process and its future children.
+def lower_priority(niceness: int, pid: int = 0) -> None:
+    """Lower the CPU priority of a process, by default this one, and its future children.
 
     `niceness` is 0 to 19: 5 gives a third of a normal share, and 10 a tenth. Linux divides CPU time
     among sessions first (sched(7), "The autogroup feature"), and all containers count as one. A
     session leader therefore also lowers its autogroup; otherwise only its own threads are affected.
     """
-    os.nice(niceness)
-    if os.getsid(0) == os.getpid():
+    pid = pid or os.getpid()
+    os.setpriority(os.PRIO_PROCESS, pid, os.getpriority(os.PRIO_PROCESS, pid) + niceness)
+    if os.getsid(pid) == pid:
         # The file exists only on Linux kernels with autogroups.
         with contextlib.suppress(OSError):
-            _lower_autogroup(niceness)
+            _lower_autogroup(niceness, pid)
 
 
 @retry(
@@ -32,9 +33,9 @@ def lower_priority(niceness: int) -> None:
     stop=stop_after_attempt(30),
     reraise=True,
 )
-def _lower_autogroup(niceness: int) -> None:
+def _lower_autogroup(niceness: int, pid: int) -> None:
     """Except from root, Linux accepts one such change per 100 ms on the whole machine."""
-    Path("/proc/self/autogroup").write_text(str(niceness))
+    Path(f"/proc/{pid}/autogroup").write_text(str(niceness))
 
 
 def lower_thread_priority(niceness: int) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Any, Literal, get_args
 
 from harness.core.app.needs import Facts, Need
@@ -9,6 +10,7 @@ from harness.core.app.outputs import OutputRule
 from harness.core.app.traffic import AppProfile
 from harness.journals.files import LinesFile
 from harness.journals.records import optional
+from harness.journals.run_dir import read_lines
 
 Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 """How the wait for the program's last outputs ended.
@@ -19,7 +21,13 @@ Outcome = Literal["caught-up", "quiet", "stalled", "unfinished"]
 - unfinished: it was still making progress, the cluster was unhealthy, or the run was stopped.
 """
 
-CaseOutcome = Literal["reached", "not reached", "not tried", "not applicable", "left out"]
+CaseOutcome = Literal[
+    "reached", "not reached", "not tried", "not applicable", "left out", "in lane"
+]
+IN_LANE: CaseOutcome = "in lane"
+"""The evidence of the case is in the run of its lane."""
+LANES = "lanes"
+"""The folder of a run that has the run folders of its lanes, named by their numbers."""
 STOPPED = "the run was stopped"
 """The reason of a case that an interrupt cut short or prevented."""
 SHORTCUTS = FAILED_BASELINE, FAIL_FAST = "the baseline failed", "--fail-fast"
@@ -184,6 +192,7 @@ class AppCase:
         need: what must have happened in each of its `parts`.
         observed: what the run has seen of that in each attempt, by the id of its fault.
         is_imitated: the gateway has imitated its fault on the brokers.
+        lane: the lane that has tried it. Unless the outcome is "in lane", the run tried it too.
     """
 
     event: Literal["case"] = "case"
@@ -199,6 +208,25 @@ class AppCase:
     parts: tuple[str, ...] | None = optional()
     observed: Mapping[str, Facts] | None = optional()
     is_imitated: bool | None = optional()
+    lane: int | None = optional()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LanesEnded:
+    """`count` lanes have run. If one has seen signs of a `collision`, none of them counts."""
+
+    event: Literal["lanes"] = "lanes"
+    time_ns: int
+    count: int
+    collision: str = ""
+
+    def __str__(self) -> str:
+        return (
+            "The lanes did not pass their baseline, so the cases run one after another: "
+            f"{self.collision.rstrip('.')}. If the program works alone, its copies collide on a "
+            "port or a folder. Choose ports by APP_LANE and APP_INSTANCE, and keep files in "
+            "APP_STATE_DIR."
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -320,6 +348,7 @@ AppEvent = (
     | AppMeasured
     | ClientReplaced
     | AppCase
+    | LanesEnded
     | MembersRemoved
     | BadInputs
     | InputsExpired
@@ -334,6 +363,13 @@ APP_EVENTS = LinesFile[AppEvent](
     get_args(AppEvent),
     tag="event",
 )
+
+
+def lane_folders(run: Path) -> dict[int, Path]:
+    """Return the folders of the lanes whose evidence a run's verdict needs, by number."""
+    lines = (line for line in read_lines(run / APP_EVENTS.name) if line.get("event") == "case")
+    numbers = {line["lane"] for line in lines if isinstance(line.get("lane"), int)}
+    return {number: run / LANES / str(number) for number in sorted(numbers)}
 
 
 def stacks_name(hang: int) -> str:

@@ -26,6 +26,7 @@ class ReasonCode(StrEnum):
     RULE_BROKEN = "rule-broken"
     REPLICAS_NOT_COMPARED = "replicas-not-compared"
     CONTROL_NOT_TRIGGERED = "control-not-triggered"
+    LANE = "lane"
     UNCLASSIFIED = "unclassified"
     """Read from a file that stored only the sentence."""
 

@@ -96,14 +96,19 @@ class RunDir:
         try:
             store.mkdir(parents=True, exist_ok=True)
             path = _make_unique(store.resolve() / name)
-            for part in ("clients", "history/raw", "cluster"):
-                (path / part).mkdir(parents=True)
+            cls.create_at(path)
             _point_latest(store.resolve() / "latest", path.name)
         except OSError as error:
             raise UsageError(
                 f"Cannot create a run folder in the store {store} ({error.strerror}). "
                 "Choose another with --store."
             ) from error
+        return cls(path)
+
+    @classmethod
+    def create_at(cls, path: Path) -> "RunDir":
+        for part in ("clients", "history/raw", "cluster"):
+            (path / part).mkdir(parents=True)
         return cls(path)
 
     @classmethod

@@ -216,7 +216,7 @@ class CaseResult(_Section):
 
     `state` is passed, failed, not reached, not tried, left out or not applicable. A case whose
     fault on the brokers was imitated has `imitation`, with the number of the program's records that
-    the gateway has acknowledged and `dropped`.
+    the gateway has acknowledged and `dropped`. `lane` has tried it, if any has.
     """
 
     name: str
@@ -226,6 +226,14 @@ class CaseResult(_Section):
     faults: Sequence[str]
     violations: Mapping[str, int]
     imitation: NotRequired[Mapping[str, int]]
+    lane: NotRequired[int]
+
+
+class LaneTotals(_Section):
+    """The inputs and the confirmed faults of the lanes, which the other figures leave out."""
+
+    inputs: int
+    faults: int
 
 
 class DifferentRow(_Section):
@@ -290,6 +298,7 @@ class AppSection(_Section, total=False):
     lost_by_kafka: int
     causes: Sequence[AppCause]
     cases: Sequence[CaseResult]
+    lanes: LaneTotals
     result: ResultSection
     settings: Mapping[str, Any]
     latencies: Sequence[Sequence[float]]

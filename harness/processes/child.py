@@ -12,6 +12,8 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Any, cast
 
+import psutil
+
 from harness.core.wait import SIGNAL_CHECK_S, occurs
 
 
@@ -47,6 +49,11 @@ class ChildProcess:
         self._responses = cast(IO[bytes], self._process.stdout or self._process.stderr)
         self._unread = b""
         self._asking = threading.Lock()
+
+    def cpu_s(self) -> float:
+        with suppress(psutil.Error):
+            return float(sum(psutil.Process(self._process.pid).cpu_times()[:2]))
+        return 0.0
 
     @property
     def is_running(self) -> bool:

@@ -73,6 +73,8 @@ class Runner:
 
     Attributes:
         store: the parent folder of the run folders.
+        folder: the run's folder in it. By default, the name has the time and the seed.
+        cause: why the run has given up, if it has.
         replica_limit_mib: the replica logs are not copied if their total size exceeds this. By
             default it depends on the free disk space.
         stop: set to end early: the load stops, faults are healed and the history is sealed.
@@ -89,9 +91,9 @@ class Runner:
     stop: threading.Event = field(default_factory=threading.Event)
     pool: ClusterPool = field(default_factory=ClusterPool)
     deadline_s: float = math.inf
+    folder: Path | None = None
     _limit_bytes: int = field(default=0, init=False)
-    _cause: KafkaChaosError | None = None
-    """Why the run has given up."""
+    cause: KafkaChaosError | None = field(default=None, init=False)
     _is_overdue: bool = False
     _is_reusable: bool = True
     _ended_early: bool = False
@@ -113,7 +115,10 @@ class Runner:
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
         getattr(self.run, "preflight", lambda: None)()
-        run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
+        if self.folder:
+            run_dir = RunDir.create_at(self.store / self.folder)
+        else:
+            run_dir = RunDir.create(self.store, scenario=self.run.name, seed=self.seed)
         # The caller's event may also stop other runs.
         self.stop = StopOf(self.stop)
         disk, phases = DiskWatch(run_dir.path, self._give_up), Phases(run_dir, self.progress)
@@ -134,20 +139,20 @@ class Runner:
         except BaseException as error:
             disk.note(error)
             # A fault that is still active matters more than the cause.
-            if self._cause is None or isinstance(error, HealFailed | KeyboardInterrupt):
+            if self.cause is None or isinstance(error, HealFailed | KeyboardInterrupt):
                 self._abort(run_dir, error)
                 raise
-            self._abort(run_dir, self._cause)
-            raise self._cause from None
+            self._abort(run_dir, self.cause)
+            raise self.cause from None
         return run_dir
 
     def _give_up(self, cause: KafkaChaosError) -> None:
-        self._cause = self._cause or cause
+        self.cause = self.cause or cause
         self.stop.set()
 
     def _raise_cause(self) -> None:
-        if self._cause:
-            raise self._cause
+        if self.cause:
+            raise self.cause
 
     def _abort(self, run_dir: RunDir, error: BaseException) -> None:
         if isinstance(error, KafkaChaosError):
@@ -156,7 +161,7 @@ class Runner:
         with suppress(OSError):
             run_dir.update(
                 state="aborted",
-                stopped=self.stop.is_set() and not self._cause,
+                stopped=self.stop.is_set() and not self.cause,
                 reasons=self._reasons,
                 ended_ns=time.monotonic_ns(),
             )

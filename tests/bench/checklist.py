@@ -8,6 +8,9 @@ The Java programs need Maven and a JDK.
 
 With `--imitated`, each program whose case the gateway can imitate gets that case twice: with the
 real fault, and on `--bootstrap`. The goal is that the results are the same.
+
+With `--lanes N`, each program without a dump runs with and without `--app-lanes N`, for the same
+goal. With `--alone` as well, both variants get the expected case and two short ones.
 """
 
 import argparse
@@ -16,6 +19,7 @@ import shlex
 import subprocess
 import sys
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 
 from harness.core.app.case import CASES
@@ -186,6 +190,29 @@ def _compare_imitations(names, store):
     return exit_code([Goal(name="programs with another result", measured=different, at_most=0)])
 
 
+def _compare_lanes(names, store, lanes, *, is_alone):
+    results = {}
+    for name, variant in product(names, ("wrong", "right")):
+        program = PROGRAMS[_SAME_TWIN.get(name, name) if variant == "right" else name]
+        words = program.arguments(variant, is_alone=is_alone)
+        if "--app-dump" in words:
+            continue
+        if is_alone:
+            words[words.index("--app-cases") + 1] += ",response-lost,connections-reset"
+        stem = f"{program.name}-{variant}{'-few' * is_alone}"
+        results[f"{name}-{variant}"] = {
+            count: _run([*words, "--app-lanes", count], store / f"{stem}-lanes-{count}")
+            for count in (lanes, "1")
+        }
+    sys.stdout.write(json.dumps(results, indent=2) + "\n")
+    different = sum(
+        (own["verdict"], set(own["failed"])) != (other["verdict"], set(other["failed"]))
+        or own["verdict"] is None
+        for own, other in map(dict.values, results.values())
+    )
+    return exit_code([Goal(name="programs with another result", measured=different, at_most=0)])
+
+
 def main(arguments):
     """Print one JSON document; return 1 if two bugs are missed, or a twin is not VALID."""
     parser = argparse.ArgumentParser(prog="kafka-chaos bench checklist", description=__doc__)
@@ -193,9 +220,13 @@ def main(arguments):
     parser.add_argument("--store", type=Path, default=Path("runs", "bench-checklist"))
     parser.add_argument("--alone", action="store_true")
     parser.add_argument("--imitated", action="store_true")
+    parser.add_argument("--lanes", metavar="N|auto")
     options = parser.parse_args(arguments)
     if unknown := set(options.names) - set(PROGRAMS):
         parser.error(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(PROGRAMS)}")
+    if options.lanes:
+        names = options.names or PROGRAMS
+        return _compare_lanes(names, options.store, options.lanes, is_alone=options.alone)
     if options.imitated:
         return _compare_imitations(options.names or PROGRAMS, options.store)
     results = {

@@ -68,30 +68,80 @@ def maven():
 
 
 def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
-    cases = "kill-before-produce,kill-after-end-txn,request-failed"
+    cases = "kill-before-produce,kill-after-end-txn,response-lost,request-failed"
 
     done = execute(
         *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, "--app-cases", cases,
-        "--app-stuck-after", "20s", "--store", tmp_path,
+        "--app-stuck-after", "20s", "--app-lanes", "2", "--store", tmp_path,
     )  # fmt: skip
 
     report = verdict_of(done, tmp_path, "app-missing")
-    assert [case["state"] for case in report.app["cases"]] == ["failed", "not applicable", "passed"]
+    # The first has passed in a lane, and the second has failed there before it failed alone.
+    results = report.app["cases"]
+    assert [(c["name"], c["state"], "lane" in c, bool(c["faults"])) for c in results] == [
+        ("response-lost", "passed", True, False),
+        ("kill-before-produce", "failed", True, True),
+        ("kill-after-end-txn", "not applicable", False, False),
+        ("request-failed", "passed", False, True),
+    ]  # fmt: skip
     checked = report.adequacy["invariants-checked"]["figures"]
     assert checked["unsafe-high-watermark"] > 0, "the replicas were not sampled"
     console = console_of(done)
     for text in (
-        "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
+        "Cases: 1 failed, 2 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
         "--app-cases kill-before-produce", "kill-before-produce has probably failed (unconfirmed)",
     ):  # fmt: skip
         assert text in console
     (suite,) = JUnitXml.fromfile(str(tmp_path / "latest" / "junit.xml"))
-    listed = [case for case in suite if case.classname == "kafka-chaos.case"]
-    assert [[r.type for r in case.result] for case in listed] == [
-        ["failed"],
-        ["not applicable"],
-        [],
-    ]
+    assert [[r.type for r in case.result] for case in suite] == [
+        [], ["failed"], ["not applicable"], [],
+    ]  # fmt: skip
+    summary = (tmp_path / "latest" / "summary.md").read_text().splitlines()
+    failed = next(n for n, line in enumerate(summary) if line.startswith("- Case kill-before"))
+    labels = [line.partition(":")[0] for line in summary[failed + 1 : failed + 4]]
+    assert labels == ["  - likely cause", "  - usual fix", "  - this case alone"]
+    assert summary[failed + 3].endswith(" --app-cases kill-before-produce`")
+    assert "billing.py --auto-commit" in (tmp_path / "latest" / "report.html").read_text()
+
+
+SHORT_CASES = ("--app-cases", "kill-after-commit,response-lost,sigterm", "--app-lanes", "2")
+
+
+@pytest.mark.nightly
+def test_copies_that_collide_blame_no_case(tmp_path):
+    locked = f"flock -n {tmp_path}/lock-$APP_INSTANCE {BILLING}"
+
+    done = execute(*CLI, "run", "--app", locked, *TOPICS, *SHORT_CASES, "--store", tmp_path)
+
+    report = verdict_of(done, tmp_path)
+    assert "its copies collide on a port or a folder" in console_of(done)
+    assert [(c["state"], "lane" in c) for c in report.app["cases"]] == [("passed", False)] * 3
+
+
+@pytest.mark.nightly
+def test_a_case_that_fails_only_in_a_lane_is_unknown(tmp_path):
+    flawed = f'{BILLING} $([ "$APP_LANE" = 0 ] || echo --auto-commit)'
+
+    done = execute(
+        *CLI, "run", "--app", flawed, *TOPICS, "--app-lanes", "2", "--app-stuck-after", "20s",
+        "--app-cases", "kill-before-produce,response-lost,sigterm", "--store", tmp_path,
+    )  # fmt: skip
+
+    assert done.returncode == Verdict.UNKNOWN.exit_code, done.stderr
+    assert "but passed alone" in console_of(done)
+
+
+@pytest.mark.nightly
+def test_a_run_with_lanes_needs_their_evidence(tmp_path):
+    done = execute(*CLI, "run", "--app", BILLING, *TOPICS, *SHORT_CASES, "--store", tmp_path)
+    lane = verdict_of(done, tmp_path).app["cases"][0]["lane"]
+    assert execute(*CLI, "archive", tmp_path / "latest", tmp_path / "kept").returncode == 0
+    (copy,) = (tmp_path / "kept").iterdir()
+    assert execute(*CLI, "verify", copy).returncode == 0
+
+    (copy / "lanes" / str(lane) / "faults.jsonl").write_text("")
+
+    assert "has changed since the run was sealed" in console_of(execute(*CLI, "verify", copy))
 
 
 @pytest.mark.nightly

@@ -10,7 +10,7 @@ def busy_machine(*kinds: str) -> ContractRule:
     """Return the rule that precedes a forbidden timeout. Its checker passes `span=overdue(…)`."""
     return undecided(
         "The machine lost enough time to explain the missed limit. Repeat the run on a quieter "
-        "machine, and without thread_delay.",
+        "machine. If its plan has thread_delay, leave that out.",
         *kinds,
         source=_SOURCE,
     ).only_after(*MACHINE_DELAYS)

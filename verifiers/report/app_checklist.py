@@ -55,9 +55,9 @@ def tally(record: RunRecord) -> str:
 def detail(record: RunRecord, case: CaseResult) -> str:
     """Return the violations of a case, or else why it has no result."""
     text = _effects(record, _causes_in(record, case), case["name"]) or case["reason"]
-    return "; ".join(
-        filter(None, (text, f"imitated{_dropped(case)}" if "imitation" in case else ""))
-    )
+    imitation = f"imitated{_dropped(case)}" if "imitation" in case else ""
+    lane = f"in lane {case['lane']}" if "lane" in case and not (text or case["faults"]) else ""
+    return "; ".join(filter(None, (text, imitation, lane)))
 
 
 def imitated(record: RunRecord) -> list[str]:
@@ -110,7 +110,8 @@ def _effect(name: str, count: int) -> str:
 def explanation(record: RunRecord, *, has_rows: bool = True) -> list[str]:
     """Return each failure with its cause and fix, the first wrong rows, and how to repeat it.
 
-    Cases with the same advice share it.
+    Cases with the same advice share it. The page, without `has_rows`, shows the rows and the
+    unconfirmed cases elsewhere.
     """
     calm = [cause for cause in _forbidden(record) if cause.get("is_calm")]
     lines = (
@@ -124,9 +125,12 @@ def explanation(record: RunRecord, *, has_rows: bool = True) -> list[str]:
         lines += general_advice(record, rest)
     if has_rows:
         lines[1:1] = [f"  {line}." for line in row_lines(wrong_rows(record))]
-    unconfirmed = dict(_unconfirmed(record))
-    lines += [f"Case {name} is unconfirmed: {text}." for name, text in unconfirmed.items()]
-    return lines + _again(record, [*(case["name"] for case in failed), *unconfirmed])
+        lines += unconfirmed(record)
+    return lines + _again(record, [*(case["name"] for case in failed), *dict(_unconfirmed(record))])
+
+
+def unconfirmed(record: RunRecord) -> list[str]:
+    return [f"Case {name} is unconfirmed: {text}." for name, text in _unconfirmed(record)]
 
 
 def wrong_rows(record: RunRecord) -> Sequence[DifferentRow]:
@@ -192,9 +196,9 @@ def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
 
 def _again(record: RunRecord, names: Sequence[str]) -> list[str]:
     label = "this case alone" if len(names) == 1 else "these cases alone"
-    return [f"{label}: {record.command} --app-cases {','.join(names)}"] * bool(
-        names and record.command
-    )
+    flags = f"--app-cases {','.join(names)}"
+    flags += " --app-lanes 1" * bool(names[1:] and record.app and record.app.spec.lanes != 1)
+    return [f"{label}: {record.command} {flags}"] * bool(names and record.command)
 
 
 def _advice_in(record: RunRecord, case: CaseResult) -> tuple[str, ...]:

@@ -5,6 +5,7 @@ from collections import Counter
 from harness.core.app.model import EXPIRED, FEED, AppSpec
 from harness.core.app.outputs import output_text, rule_text
 from harness.core.app.queries import RESULT
+from harness.journals.app import LANES
 from harness.journals.output_checks import check_line
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
@@ -27,6 +28,7 @@ _SUBJECTS = {
     "hung": "The program did not exit, so the run killed and restarted it",
 }
 _MAX_CAUSES = 5
+_MANY_CASES, _SLOW_NS = 10, 180 * 10**9
 
 
 def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
@@ -122,7 +124,7 @@ def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[Ap
 
 def notes(record: RunRecord) -> list[str]:
     """Return what a reader must know about the program's outputs and topics."""
-    lines = _output_rule(record)
+    lines = [*_lanes(record), *_output_rule(record)]
     if result := record.report.app.get("result"):
         lines += filter(None, [check_line(result.get("outputs", ()))])
         queries = result["queries"].items()
@@ -141,6 +143,27 @@ def notes(record: RunRecord) -> list[str]:
             if names
         ]
     return lines
+
+
+def _lanes(record: RunRecord) -> list[str]:
+    """Return what the lanes have done, or suggest them after a long checklist."""
+    app, totals = record.app, record.report.app.get("lanes")
+    if app is None:
+        return []
+    if app.lanes and app.lanes.collision:
+        return [units.visible(str(app.lanes), 1000)] if app.measured else []
+    if app.lanes and totals:
+        count = sum(bool(case.lane) for case in app.cases)
+        return [
+            f"{units.counted(app.lanes.count, 'lane')} tried {units.counted(count, 'case')}, with "
+            f"{units.counted(totals['inputs'], 'more input')} and "
+            f"{units.counted(totals['faults'], 'more confirmed fault')}: see {LANES}/."
+        ]
+    times_ns = [case.time_ns for case in app.cases if case.outcome == "reached"]
+    is_slow = len(times_ns) >= _MANY_CASES and max(times_ns) - min(times_ns) > _SLOW_NS
+    is_plain = app.spec.input != FEED and not (record.cluster.compose or app.spec.why_no_lanes())
+    may_help = is_slow and is_plain and app.spec.lanes == 1 and not record.cluster.gateway_port
+    return ["For a shorter run, --app-lanes auto tries the cases side by side."] * may_help
 
 
 def _expiries(record: RunRecord) -> list[str]:

@@ -21,7 +21,8 @@ def write_junit(record: RunRecord, path: Path) -> None:
     """Write a test case for each checker, for each fault's evidence, and for the verdict.
 
     Forbidden anomalies are failures. A crashed checker, an unconfirmed fault and an UNKNOWN
-    verdict are errors, because they also need attention.
+    verdict are errors, because they also need attention. A checklist has a test for each of its
+    cases instead, and one for the verdict only if those do not show it.
     """
     suite = TestSuite(f"kafka-chaos {record.scenario}")
     properties = {
@@ -31,27 +32,35 @@ def write_junit(record: RunRecord, path: Path) -> None:
         **({"client": record.client} if record.client else {}),
         "contract": sentences.contract(record),
         "command": record.command,
+        **({"program": record.program} if record.program else {}),
     }
     for name, value in properties.items():
         suite.add_property(name, units.visible(value, 4000))
-    suite.add_testcase(_verdict_case(record))
-    for result in app_checklist.cases(record):
-        suite.add_testcase(_checklist_case(record, result))
-    checkers, anomalies = record.report.checkers, record.report.anomalies
-    for name in dict.fromkeys([*checkers, *anomalies]):
-        # An anomaly that was ruled out is a passed test.
-        state = (
-            "ran" if name in record.report.ruled_out else units.visible(checkers.get(name, "ran"))
-        )
-        suite.add_testcase(_checker_case(units.visible(name), state, anomalies.get(name)))
-    for fault in record.faults:
-        # The case of a checklist has the result of all of its attempts.
-        if fault.result.proven or not app_checklist.cases(record):
-            suite.add_testcase(_fault_case(fault))
+    suite.add_testcases(_checklist_tests(record) or _tests(record))
     document = JUnitXml("kafka-chaos")
     document.add_testsuite(suite)
     document.update_statistics()  # type: ignore[no-untyped-call]  # the library has no types
     document.write(str(path), pretty=True)
+
+
+def _checklist_tests(record: RunRecord) -> list[TestCase]:
+    results, verdict = app_checklist.cases(record), record.report.verdict
+    states = {result["state"] for result in results}
+    showing = {"failed"} if verdict is Verdict.INVALID else {"not reached", "not tried"}
+    is_shown = verdict is Verdict.VALID or not results or states & showing
+    own = [] if is_shown else [_verdict_case(record)]
+    return [*own, *(_checklist_case(record, result) for result in results)]
+
+
+def _tests(record: RunRecord) -> list[TestCase]:
+    tests, report = [_verdict_case(record)], record.report
+    for name in dict.fromkeys([*report.checkers, *report.anomalies]):
+        # An anomaly that was ruled out is a passed test.
+        state = (
+            "ran" if name in report.ruled_out else units.visible(report.checkers.get(name, "ran"))
+        )
+        tests.append(_checker_case(units.visible(name), state, report.anomalies.get(name)))
+    return [*tests, *map(_fault_case, record.faults)]
 
 
 def _verdict_case(record: RunRecord) -> TestCase:
@@ -83,7 +92,11 @@ def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
         lines = app_checklist.explain(record, result)
         case.result[0].text = "\n".join(units.visible(line, 4000) for line in lines)
     elif state != "passed":
-        case.result = [(Error if state in ("not reached", "not tried") else Skipped)(text, state)]
+        # An INVALID run has its failures. The cases that they have prevented are no further ones.
+        is_open = (
+            state in ("not reached", "not tried") and record.report.verdict is not Verdict.INVALID
+        )
+        case.result = [(Error if is_open else Skipped)(text, state)]
     case.system_out = text
     return case
 

@@ -257,6 +257,12 @@ class RunRecord:
         return f"{self.scenario} · Kafka {self.kafka}{client} · seed {self.seed}"
 
     @property
+    def program(self) -> str:
+        """The command or the service that was tested; empty without one."""
+        spec = self.app and self.app.spec
+        return (spec.command or f"the service {spec.service}") if spec else ""
+
+    @property
     def min_isr(self) -> int | None:
         """The topic's `min.insync.replicas`, if recorded."""
         min_isr = self.contract.get("min_isr")

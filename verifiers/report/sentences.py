@@ -12,6 +12,7 @@ from harness.core.evidence import format_details, format_value
 from harness.core.hit import has_missed
 from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
+from harness.journals.reasons import ReasonCode
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
@@ -155,6 +156,13 @@ def _also(anomalies: Sequence[tuple[str, AnomalyFinding]]) -> str:
 def reasons(record: RunRecord) -> tuple[str, ...]:
     """Return the verifier's reasons for the verdict, followed by the runner's."""
     return tuple(dict.fromkeys([*record.report.reasons, *record.run_reasons]))
+
+
+def split_reasons(record: RunRecord) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the reasons for the verdict, and the doubts that remain beside an INVALID one."""
+    details, every = record.report.reason_details, reasons(record)
+    own = tuple(each.text for each in details if each.code is ReasonCode.FORBIDDEN_ANOMALY)
+    return (own, tuple(text for text in every if text not in own)) if own else (every, ())
 
 
 def contract(record: RunRecord) -> str:

@@ -9,7 +9,7 @@ from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from harness.markdown import code, escape
+from harness.markdown import Markdown, code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
@@ -130,7 +130,7 @@ def _limit(line: str, *, is_long: bool) -> int:
 
 
 def markdown(record: RunRecord) -> str:
-    """Return the summary of a run as Markdown of at most 15 lines."""
+    """Return the summary of a run as Markdown of at most 15 lines, plus its failed cases."""
     report = record.report
     head = f"{sentences.SYMBOLS[report.verdict]} {report.verdict.name}"
     what, *items = _about(record)
@@ -140,7 +140,6 @@ def markdown(record: RunRecord) -> str:
         *sentences.not_checked(record),
         *app_checklist.imitated(record),
         *error_line(report.error_table),
-        *filter(None, [" ".join(app_sentences.causes(record))]),
         " ".join([*app_sentences.notes(record), rest.strip()]),
     ]
     if report.verdict is not Verdict.VALID:
@@ -158,13 +157,30 @@ def markdown(record: RunRecord) -> str:
     lines = [
         f"### {head}: {escape(lead, _LONGEST_LINE)}",
         "",
-        escape(what, _LONGEST_LINE),
+        escape(what, _LONGEST_LINE)
+        + (f" · {code(record.program, 2000)}" if record.program else ""),
         "",
+        *_failures(record),
         *(f"- {escape(item, _LONGEST_LINE)}" for item in items),
     ]
     if record.command:
         lines.append(f"- again: {code(record.command, 2000)}")
     return "\n".join(lines) + "\n"
+
+
+def _failures(record: RunRecord) -> Iterator[str]:
+    """Yield the items that explain a program's violations. Each failed case has its own command."""
+    failed = [case for case in app_checklist.cases(record) if case["state"] == "failed"]
+    own = [app_checklist.explain(record, case) for case in failed]
+    known = {line for lines in own for line in lines}
+    others = [line for line in app_sentences.causes(record) if line not in known]
+    for lines in (*own, *([line] for line in others)):
+        for number, line in enumerate(lines):
+            label, is_command, command = line.partition(" alone: kafka-chaos ")
+            text = escape(line, 2000)
+            if is_command and label in ("this case", "these cases"):
+                text = Markdown(f"{label} alone: {code(f'kafka-chaos {command}', 4000)}")
+            yield f"{'  ' * bool(number)}- {text}"
 
 
 def _about(record: RunRecord) -> list[str]:

@@ -24,6 +24,7 @@ from harness.journals.app import (
     BadInputs,
     InputsExpired,
     InstanceChange,
+    LanesEnded,
     OutputsRead,
     Unreplicated,
 )
@@ -58,6 +59,7 @@ class AppRecord:
     read: OutputsRead | None = None
     unreplicated: Unreplicated | None = None
     comparisons: Sequence[AppCompared] = ()
+    lanes: LanesEnded | None = None
 
     @classmethod
     def of(cls, spec: AppSpec, events: Sequence[AppEvent]) -> "AppRecord":
@@ -82,6 +84,7 @@ class AppRecord:
             read=next(iter(every(OutputsRead)), None),
             unreplicated=next(iter(every(Unreplicated)), None),
             comparisons=every(AppCompared),
+            lanes=next(iter(every(LanesEnded)), None),
         )
 
     @property

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.history.seal import is_sealed
+from harness.journals.app import LANES, lane_folders
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import read_info
 from verifiers.run_folder.large_files import LargeFiles, is_history, is_large
@@ -35,13 +36,16 @@ def fetch_run(name: str, into: Path) -> RunDir:
             "`kafka-chaos archive` stored there."
         )
     folder = into / storage.last_part(name)
-    folder.mkdir()
+    folder.mkdir(parents=True)
+    files = {file: size for file, size in files.items() if not file.startswith(f"{LANES}/")}
     stays_remote = is_large if storage.opens_in_tasks(name) else is_history
     large = {file: size for file, size in files.items() if stays_remote(file)}
     small = [file for file in files if file not in large and not file.startswith(_OUTPUT_PREFIXES)]
     with storage.reachable(name):
         storage.fetch_all({storage.join(name, file): folder / file for file in small})
     LargeFiles(folder=folder, home=name, sizes_bytes=large).note()
+    for lane in lane_folders(folder):
+        fetch_run(storage.join(name, LANES, str(lane)), folder / LANES)
     return RunDir.open(folder)
 
 
@@ -63,7 +67,7 @@ def archive_run(run: RunDir, store: str) -> str:
     files = {
         file: size
         for file, size in storage.files_below(str(run.path)).items()
-        if not file.startswith((_RAW, ".")) and not file.endswith(".draft")
+        if not (_RAW in file or file.startswith(".") or file.endswith(".draft"))
     }
     with storage.reachable(store):
         stored = storage.files_below(target)

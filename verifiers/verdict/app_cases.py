@@ -23,6 +23,8 @@ def with_cases(
         for c in cases
     ]
     for case, result in zip(cases, results, strict=True):
+        if case.lane:
+            result["lane"] = case.lane
         if case.is_imitated:
             own = (fault for fault in run.journal if fault.id in case.faults)
             batches = (batch for fault in own for batch in fault.details("heal").get(DROPPED, ()))

@@ -18,6 +18,7 @@ from harness.core.errors import (
 from harness.core.support.grouping import by_key
 from harness.core.support.progress import Say
 from harness.core.wait import waiting_for
+from harness.journals.app import lane_folders
 from harness.journals.parsing import result_or_error
 from harness.journals.verdict import Report, write_verdict
 from verifiers.run_folder.large_files import LargeFiles
@@ -26,6 +27,7 @@ from verifiers.run_folder.shared_job import JobRun, max_runs, span_of
 from verifiers.spark import storage
 from verifiers.spark.hadoop import reject_unknown
 from verifiers.spark.session import FEW_ROWS, is_local, open_session
+from verifiers.verdict.app_lanes import with_lanes
 from verifiers.verdict.loaded_run import LoadedRun, load_run
 from verifiers.verdict.verification import JobContext, Stopwatch, Verification
 
@@ -78,13 +80,19 @@ def verify_all(
     progress = say or _LOG.info
     results: dict[int, Report | KafkaChaosError] = {}
     ready: dict[int, LoadedRun] = {}
-    for number, run_dir in enumerate(run_dirs):
+    lanes: dict[int, dict[int, int]] = {}
+    folders = list(run_dirs)
+    # The folders of a run's lanes are appended, so that they share its job.
+    for number, run_dir in enumerate(folders):
         load = partial(load_run, run_dir, queries, skip)
         result = result_or_error(f"{run_dir} cannot be read as a run", load)
         if isinstance(result, KafkaChaosError):
             results[number] = result
         else:
             ready[number] = result
+            for lane, folder in lane_folders(run_dir).items():
+                lanes.setdefault(number, {})[lane] = len(folders)
+                folders.append(folder)
     if ready:
         stopwatch = Stopwatch()
         with stopwatch("verify: start Spark"):
@@ -97,7 +105,26 @@ def verify_all(
             runs = [ready[number] for number in numbers]
             job_results = _run_job(spark, runs, progress, Stopwatch(stopwatch), exact=exact)
             results |= dict(zip(numbers, job_results, strict=True))
+    for number, own in lanes.items():
+        of_lanes = {lane: (folders[place], results[place]) for lane, place in own.items()}
+        problem = f"The lanes of {folders[number]} could not be given a verdict"
+        results[number] = result_or_error(problem, partial(_merged, results[number], of_lanes))
     return tuple(results[number] for number in range(len(run_dirs)))
+
+
+def _merged(
+    result: Report | KafkaChaosError, lanes: Mapping[int, tuple[Path, Report | KafkaChaosError]]
+) -> Report:
+    """Write the verdict of each lane, and return that of the whole run. Raises the first error."""
+    reports = {}
+    for lane, (folder, report) in lanes.items():
+        if isinstance(report, KafkaChaosError):
+            raise report
+        write_verdict(folder, report)
+        reports[lane] = report
+    if isinstance(result, KafkaChaosError):
+        raise result
+    return with_lanes(result, reports)
 
 
 def _why_inaccessible(spark: SparkSession, loaded: LoadedRun) -> UsageError | None:

@@ -16,9 +16,11 @@ from pathlib import Path
 from typing import NoReturn, get_type_hints
 
 from harness.core.clients.library import CLIENT_COMMAND
+from harness.host.niceness import lower_priority
 from workloads.clients import control, foreign_client
+from workloads.clients.client_config import PRODUCER_NICENESS
 
-_MODULES = ("producer", "consumer", "transactor", "group_member", "reader")
+_MODULES = ("producer", "consumer", "transactor", "group_member", "reader", "app_observer")
 _REQUEST_BYTES = 1 << 14
 
 
@@ -39,11 +41,18 @@ def main() -> None:
 
 
 def _supervise(module: str, settings: str, *, descriptors: list[int]) -> NoReturn:
-    """The clients stay in this session, so that together they get the CPU share of one."""
+    """The clients stay in this session, so that together they get the CPU share of one.
+
+    The producer of a program's inputs does not: while it spins, the observers would starve.
+    """
     *stdio, status = descriptors
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     if not (pid := os.fork()):
-        os.setpgid(0, 0)
+        if module.endswith(".producer") and "app_formats" in json.loads(Path(settings).read_text()):
+            os.setsid()
+            lower_priority(PRODUCER_NICENESS)
+        else:
+            os.setpgid(0, 0)
         os.write(status, b"%d\n" % os.getpid())
         for number, descriptor in enumerate(stdio):
             os.dup2(descriptor, number)

@@ -101,12 +101,12 @@ class Pace:
         self._sent = 0
 
     @classmethod
-    def ordered(cls, order: Mapping[str, Any], full_per_s: float) -> "Pace":
+    def ordered(cls, order: Mapping[str, Any], full_per_s: float, tick_s: float = 0.0) -> "Pace":
         """Return the pace that the order "slow" asks for. One with a `clock` closes windows."""
         if "clock" in order:
             return cls(_CLOSING_RATE_PER_S, CLOSING_INPUTS)
         if "rate_per_s" in order:
-            return cls(order["rate_per_s"])
+            return cls(order["rate_per_s"], tick_s=tick_s)
         return cls(_SLOW_RATE_PER_S if order["is_slow"] else full_per_s)
 
     def due(self) -> tuple[int, float]:
@@ -449,7 +449,7 @@ def run(settings: ProducerProcessSettings, control: Control) -> None:
     def obey(order: Mapping[str, Any]) -> None:
         nonlocal pace
         if order["do"] == "slow":
-            pace = Pace.ordered(order, settings.rate_per_s)
+            pace = Pace.ordered(order, settings.rate_per_s, settings.tick_s)
         if order["do"] == "transact":
             producer.transactions.switch(is_on=order["is_on"])
         if "clock" in order and producer.app_inputs:

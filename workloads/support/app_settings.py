@@ -27,11 +27,13 @@ from harness.core.app.formats import (
     Partitioner,
 )
 from harness.core.app.model import (
+    AUTO_LANES,
     DUMP,
     ENDPOINT,
     ENDPOINT_STATUSES,
     FEED,
     KEYS,
+    MAX_LANES,
     STUCK_AFTER_S,
     AppSpec,
     Guarantee,
@@ -183,6 +185,12 @@ class AppSettings(Load):
         "those of a run without this flag, and `all` every case.",
         "CASE,…",
     )
+    app_lanes: str | int | None = setting(
+        None,
+        "Try the cases side by side, in this many copies of the program. `auto` fits the number "
+        "to its CPU use.",
+        "N|auto",
+    )
     app_ordered: bool = setting(False, "Also require the order of the inputs of each key.")
     app_ready_within_s: float = setting(90.0, "Time limit for the program's first output.")
     app_stuck_after_s: float = setting(
@@ -216,6 +224,7 @@ class AppSettings(Load):
             if not _TOPIC.fullmatch(name):
                 raise UsageError(f"{name!r} is not a name that a run can give to a topic.")
         _addresses(self.app_may_reach)
+        _lanes(self.app_lanes)
         for name, value in self._plain_values().items():
             object.__setattr__(self, name, value)
         if self.app_input or self.app_feed:
@@ -251,6 +260,7 @@ class AppSettings(Load):
             "app_record": stored_record(self.app_record, is_line=is_line),
             "app_schema": self.app_schema and os.path.abspath(self.app_schema),
             "app_key_schema": self.app_key_schema and os.path.abspath(self.app_key_schema),
+            "app_lanes": None if self.app_lanes is None else str(self.app_lanes),
             "app_tolerance": None if self.app_tolerance is None else str(self.app_tolerance),
         }
 
@@ -320,7 +330,7 @@ class AppSettings(Load):
         named_alike = {
             each.name: getattr(self, f"app_{each.name}")
             for each in fields(AppSpec)
-            if hasattr(self, f"app_{each.name}") and each.name not in ("input", "endpoint")
+            if hasattr(self, f"app_{each.name}") and each.name not in ("input", "endpoint", "lanes")
         }
         return AppSpec(
             **named_alike,
@@ -336,6 +346,7 @@ class AppSettings(Load):
             endpoint=self.app_endpoint and self._endpoint_address(self.app_endpoint),
             endpoint_statuses=self.endpoint_statuses or ENDPOINT_STATUSES,
             fails_fast=self.fail_fast,
+            lanes=_lanes(self.app_lanes),
             readable_topics=_names(self.app_may_read),
             spread_inputs=tuple(
                 topic for topic in inputs if placeholders_in(self._format_of(topic).key) - {"key"}
@@ -481,6 +492,12 @@ class AppSettings(Load):
 def _names(given: Names) -> tuple[str, ...]:
     names = (name.strip() for name in (given.split(",") if isinstance(given, str) else given or ()))
     return tuple(dict.fromkeys(filter(None, names)))
+
+
+def _lanes(given: object) -> int:
+    if given not in (None, "auto") and str(given) not in map(str, range(1, MAX_LANES + 1)):
+        raise UsageError(f"--app-lanes {given}: choose 1 to {MAX_LANES}, or auto.")
+    return AUTO_LANES if given == "auto" else int(str(given or 1))
 
 
 def _addresses(given: Names) -> tuple[tuple[str, int], ...]:

@@ -12,6 +12,7 @@ from harness.core.errors import KafkaChaosError
 from harness.core.support.progress import Progress
 from harness.core.verdict import Verdict
 from harness.history.manifest import MANIFEST, check_manifest
+from harness.journals.app import lane_folders
 from harness.journals.parsing import as_unreadable, result_or_error
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
@@ -123,7 +124,8 @@ def _write_results(run_dir: RunDir, report: Report) -> RunResult:
         log.debug("no report for %s", run_dir.path, exc_info=True)
         problem = f"The report of {run_dir.path} could not be written ({error!r})."
         summary = [report.verdict.name, *report.reasons, problem]
-    publish(run_dir.path)
+    for folder in (*lane_folders(run_dir.path).values(), run_dir.path):
+        publish(folder)
     return RunResult(run_dir=run_dir, report=report, summary=summary)
 
 
@@ -135,6 +137,7 @@ def _why_unverifiable(run_dir: RunDir) -> KafkaChaosError | None:
             check_manifest(run_dir, LargeFiles.of(run_dir.path).sizes_bytes)
         with as_unreadable(f"The evidence in {run_dir.path} cannot be checked"):
             check_unmanifested(run_dir)
+        lanes = map(RunDir, lane_folders(run_dir.path).values())
     except KafkaChaosError as error:
         return error
-    return None
+    return next(filter(None, map(_why_unverifiable, lanes)), None)

@@ -30,6 +30,9 @@ KEYS = 120
 KEY_BURST = 4
 """This many consecutive inputs share a key, so that a program with several threads may race."""
 
+AUTO_LANES, MAX_LANES = 0, 16
+"""The value of `AppSpec.lanes` for `--app-lanes auto`, and the highest one."""
+
 STUCK_AFTER_S = 90.0
 """The default of `--app-stuck-after`."""
 
@@ -152,6 +155,7 @@ class AppSpec:
         queries: with them, results are compared, and no input needs to come out.
         readable_topics: those of a running cluster that it may read under their real names.
         close_windows_s: how far the event time jumps before each comparison.
+        lanes: how many copies of it try cases side by side, or AUTO_LANES.
     """
 
     command: str | None = None
@@ -178,6 +182,15 @@ class AppSpec:
     queries: Queries | None = None
     close_windows_s: float | None = None
     readable_topics: tuple[str, ...] = ()
+    lanes: int = 1
+
+    def why_no_lanes(self) -> str:
+        """Return the flag that rules lanes out, and the reason; empty if none does."""
+        if self.service:
+            return "--app-service, whose copies would share their containers' names and services"
+        if DUMP in self.outputs:
+            return "--app-dump, because the rows of one copy could hide the loss of another"
+        return "--app-endpoint, which all copies would share" if self.endpoint else ""
 
     @property
     def inputs(self) -> tuple[str, ...]:

@@ -2,10 +2,12 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 from harness.core.app.formats import AppSetup
 from harness.core.app.model import AppSpec
+from harness.core.errors import WaitTimeout
 from harness.core.fault import fault_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
@@ -14,12 +16,16 @@ from harness.core.workload_hooks import workload_hooks
 from harness.run.app.applicability import as_tried, why_untried
 from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
+from harness.run.app.lanes import Lane, Lanes
 from harness.run.app.session import AppSession
 from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
+from harness.run.forks import Forks
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
 
+_LANE_TICK_S = 0.2
+"""A lane sends its inputs in batches, because requests cost far more than records."""
 _CHECKED: set[str] = set()
 """Checking queries starts Spark, so a campaign does it once for the same settings."""
 
@@ -32,13 +38,23 @@ def run_of(scenario: Scenario) -> ScenarioRun:
 
 @dataclass(frozen=True, slots=True)
 class AppRun(ScenarioRun):
-    """Starts the program, tries the cases of the plan, and then injects its other faults."""
+    """Starts the program, tries the cases of the plan, and then injects its other faults.
+
+    With --app-lanes, the run of each `lane` comes first, and tries most of the cases.
+    """
 
     spec: AppSpec
+    lane: Lane | None = None
 
     def described(self) -> Mapping[str, Any]:
         # A dataclass with slots is recreated, which breaks `super()` without arguments.
         return {**ScenarioRun.described(self), "app": self.spec}
+
+    def again(self, run: Path, seed: int) -> str:
+        if self.lane:
+            lanes = self.lane.lanes
+            return ScenarioRun(lanes.scenario).again(lanes.context.run_dir.path, seed)
+        return ScenarioRun.again(self, run, seed)
 
     def preflight(self) -> None:
         if self.spec.queries and (setup := workload_hooks(self.scenario.workload).app_setup_plan):
@@ -64,12 +80,31 @@ class AppRun(ScenarioRun):
     def _apply_load(self, context: RunContext) -> None:
         scenario, steps = self.scenario, plan(self.scenario, context.seed)
         setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
-        app, used_s = AppSession(self.spec, setup, context, scenario.duration_s), 0.0
+        if lane := self.lane:
+            board, ended, context.forks = lane.lanes.board, None, lane.lanes.context.forks
+        else:
+            context.forks = Forks()
+            context.at_end.append(context.forks.close)
+            lanes = Lanes(
+                scenario=scenario, spec=self.spec, context=context,
+                run_of=lambda own, lane: AppRun(own, self.spec, lane),
+            )  # fmt: skip
+            ended, board = lanes.try_cases(), lanes.board
+        app = AppSession(self.spec, setup, context, scenario.duration_s, lane.number if lane else 0)
+        if ended:
+            app.record(ended)
         clients = scenario.workload.clients(self.contract)
-        startup = Startup(app=app, setup=setup, context=context, clients=clients)
+        if lane:
+            clients = tuple(client.with_settings(tick_s=_LANE_TICK_S) for client in clients)
+        startup, used_s = Startup(
+            app=app, setup=setup, context=context, clients=clients,
+            is_cluster_own=bool(lane and not lane.lanes.context.cluster.spec.is_prefixed),
+        ), 0.0  # fmt: skip
         context.start_clock()
         if isinstance(scenario.schedule, Checklist):
-            used_s = run_checklist(scenario, scenario.schedule, steps, startup)
+            used_s = run_checklist(scenario, scenario.schedule, steps, startup, board, lane)
+            if lane and context.stop.is_set():
+                raise WaitTimeout("The lane was stopped, so its cases do not count.")
             if all(step.at_s < used_s for step in steps):
                 return
         else:
@@ -78,7 +113,7 @@ class AppRun(ScenarioRun):
                 if startup.run(is_hit=is_hit).sentence:
                     return
         app.ledger.forget_arrived()
-        lanes = {step.lane for step in steps if not step.case}
-        app.has_other_lanes = lanes not in ({"faults"}, {"operations"})
+        kinds = {step.lane for step in steps if not step.case}
+        app.has_other_lanes = kinds not in ({"faults"}, {"operations"})
         await_load = app.recovery.await_processing
         self._inject_faults(context, app=app, await_load=await_load, from_s=used_s)

@@ -15,18 +15,21 @@ from harness.core.app.traffic import AppProfile
 from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist, Mix
-from harness.journals.app import FAIL_FAST, STOPPED, AppCase
+from harness.journals.app import FAIL_FAST, IN_LANE, STOPPED, AppCase
 from harness.run.app.actions import EndCase, Report, Steps, Wait
 from harness.run.app.applicability import Untried, as_tried, limit_s, why_untried
 from harness.run.app.attempts import Attempts, Tried
+from harness.run.app.case_board import CaseBoard
+from harness.run.app.pace import Pace
 from harness.run.app.session import AppSession
 from harness.run.app.suspicion import Suspicion
 from harness.run.context import RunContext
 from harness.run.step_limits import WIND_DOWN_S
 
 _ROLLED_BROKERS = 3
-_CASE_S = 6.0
-"""Beside a start and a commit of the program, a case takes about this long."""
+_CONFIRMATIONS = 3
+"""A case that failed in a lane is tried alone up to this often, because its bug may be a race."""
+_ELSEWHERE = "this lane has not taken it"
 _NO_TIME = "there was no time left; leave out --duration, or give a longer one"
 
 
@@ -36,9 +39,12 @@ class ChecklistRun:
     Attributes:
         first: the case that comes before the baseline, if the plan has it.
         shortcut: why the remaining cases are not tried, although they could be; empty if they are.
+
+    A `lane` other than 0 tries only the cases that it takes from the `board`. The run itself tries
+    those that no lane has passed.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 (the last two are for lanes)
         self,
         scenario: Scenario,
         schedule: Checklist,
@@ -46,7 +52,10 @@ class ChecklistRun:
         app: AppSession,
         context: RunContext,
         now_ns: Callable[[], int],
+        board: CaseBoard | None = None,
+        lane: int = 0,
     ) -> None:
+        self._board, self._lane = board or CaseBoard(), lane
         self._scenario, self._schedule, self._app, self._context = scenario, schedule, app, context
         tried = (as_tried(step, scenario, app.spec) for step in steps)
         self._cases = [Tried(n, step, step.case) for n, step in enumerate(tried, 1) if step.case]
@@ -56,12 +65,13 @@ class ChecklistRun:
             app=app, cluster=context.cluster, seed=context.seed, now_ns=now_ns,
             last_id=len(steps), announce=self._announcement, await_cluster=self._await_cluster,
         )  # fmt: skip
-        self._now_ns, self._pending = now_ns, list(self._cases)
-        self._times_s: list[float] = []
+        self._now_ns, self._pace, self._began_ns = now_ns, Pace(), 0
+        self._pending = sorted(self._cases, key=lambda c: self._turn(c.case.name))
 
     def try_all(self) -> Steps[float]:
         """Return how much of the duration the cases took; infinity if no fault may follow."""
-        app, begin_s, families = self._app, self._now_ns() / 1e9, set[str]()
+        app, families = self._app, set[str]()
+        begin_s = self._now_ns() / 1e9 - self._board.spent_s
         end_s = min(begin_s + limit_s(self._scenario), self._context.deadline_s - WIND_DOWN_S)
         if not self.shortcut:
             yield from self.attempts.settle("its start", 0)
@@ -70,7 +80,7 @@ class ChecklistRun:
             if self._schedule.is_short:
                 tried = min(self._pending, key=lambda each: each.case.family in families)
             suspicion = Suspicion(app, app.recovery.boundary_ns)
-            result = self._skipped(tried, end_s) or (yield from self._try(tried))
+            result = self._skipped(tried, end_s) or (yield from self._confirm(tried, suspicion))
             yield from self.record(tried, result, suspicion)
             families |= {tried.case.family} if tried.faults else set()
         is_over = self.attempts.obstacle or self.shortcut or app.stop.is_set()
@@ -92,7 +102,11 @@ class ChecklistRun:
             need=case.need, parts=tuple(tried.parts) if case.need else None,
             observed=tried.observed if case.need else None,
             is_imitated=(bool(tried.faults) and _is_imitation(case)) or None,
+            lane=None if self._lane else self._board.lanes.get(case.name),
         )  # fmt: skip
+        if self._lane:
+            yield from self._share(line)
+            return
         yield Report(suspicion.lines(case, until_ns) if suspected else (), line)
         if suspected and app.spec.fails_fast and (self._pending or self._schedule.rest):
             # If the missing inputs were only late, the checklist continues.
@@ -106,6 +120,29 @@ class ChecklistRun:
                 self.shortcut = FAIL_FAST
                 yield Report(reason=f"--fail-fast skipped the cases after {case.name}.")
 
+    def _turn(self, name: str) -> int:
+        """The cases that have passed come first, as they take no time, and then the suspects."""
+        board = self._board
+        return 0 if self._lane or name in board.passed else 1 if name in board.suspects else 2
+
+    def _share(self, line: AppCase) -> Steps[None]:
+        is_reached, is_suspect = line.outcome == "reached", bool(line.suspected)
+        if line.faults:
+            self._board.end(line.name, is_reached=is_reached, is_suspect=is_suspect)
+        self._board.is_closed |= is_suspect and self._app.spec.fails_fast
+        problem = "has probably failed" if is_suspect else "was not reached"
+        is_open = bool(line.faults) and (is_suspect or not is_reached) and line.reason != STOPPED
+        yield Report([f"case {line.name} {problem}, and will be tried alone"] * is_open, line)
+
+    def _confirm(self, tried: Tried, suspicion: Suspicion) -> Steps[Untried]:
+        is_suspect = not self._lane and tried.case.name in self._board.suspects
+        for _ in range(_CONFIRMATIONS if is_suspect else 1):
+            tried.facts.clear()
+            result = yield from self._try(tried)
+            if not is_suspect or result[1] or suspicion.counts(self._app.recovery.boundary_ns):
+                break
+        return result
+
     def _profile(self) -> AppProfile:
         """Return what the program has shown, with the requests that it sends for its inputs."""
         profile, regular = self._app.traffic().profile, self._app.regular_apis
@@ -116,7 +153,14 @@ class ChecklistRun:
         return replace(profile, apis=tuple(apis))
 
     def _skipped(self, tried: Tried, end_s: float) -> Untried | None:
-        """Return why a case is not tried, if there is a reason."""
+        """Return why a case is not tried here, if there is a reason."""
+        name, board = tried.case.name, self._board
+        if not self._lane:
+            return (IN_LANE, "") if name in board.passed else self._impossible(tried, end_s)
+        is_mine = not self._impossible(tried, end_s) and board.take(name, self._lane)
+        return None if is_mine else ("left out", _ELSEWHERE)
+
+    def _impossible(self, tried: Tried, end_s: float) -> Untried | None:
         untried, case = self._untried(tried, self._profile()), tried.case
         is_over = self.shortcut or self.attempts.obstacle or self._app.stop.is_set()
         # It may send OffsetCommit after all.
@@ -143,7 +187,8 @@ class ChecklistRun:
 
     def _try(self, tried: Tried) -> Steps[Untried]:
         app, case, attempts = self._app, tried.case, self.attempts
-        begin_ns, waits_s, hangs = self._now_ns(), self._waits_s(tried), len(app.recovery.hangs)
+        self._began_ns, waits_s = self._now_ns(), self._waits_s(tried)
+        hangs = len(app.recovery.hangs)
         hold_s = case.outage_s(app) if case.outage_s else tried.step.hold_s
         rolled = self._context.cluster.brokers[:_ROLLED_BROKERS] if case.is_rolling else [None]
         parts, missed = list(product(case.by_service(tried.step.fault, app).items(), rolled)), ""
@@ -161,7 +206,8 @@ class ChecklistRun:
                 break
         if not (attempts.obstacle or app.stop.is_set()):
             missed = attempts.take(case.name, (yield EndCase())) or missed
-        self._times_s.append(max(0.0, (self._now_ns() - begin_ns) / 1e9 - waits_s))
+        if len(app.recovery.hangs) == hangs:
+            self._pace.note(case, max(0.0, (self._now_ns() - self._began_ns) / 1e9 - waits_s))
         missed = STOPPED if app.stop.is_set() else missed
         missed = missed or ("" if tried.is_confirmed else "its fault hit nothing")
         return "not reached" if missed else "reached", missed
@@ -185,17 +231,20 @@ class ChecklistRun:
         case, app = tried.case, self._app
         part = f"of {part}" if case.need == "errors" and part != ALL_REQUESTS else part
         place = f"{len(self._cases) - len(self._pending) + 1} of {len(self._cases)}"
-        line = f"case {place}: {case.name} {part}".rstrip() + " (imitated)" * _is_imitation(case)
+        line = f"case{f' {place}:' * (not self._lane)} {case.name} {part}".rstrip()
+        line += " (imitated)" * _is_imitation(case)
         line += f", for {tried.step.hold_s:g} s (--app-outage)" if case.outage_s else ""
-        if case.is_first:
+        if case.is_first or self._lane:
             return line
-        usual_s = _CASE_S + app.startup_s + (app.commit_s or 0)
-        mean_s, profile = (usual_s + sum(self._times_s)) / (1 + len(self._times_s)), self._profile()
-        possible = (each for each in self._pending if not self._untried(each, profile))
-        # An error case has an attempt for each of several errors.
-        attempts = {"fatal-errors": 12, "retriable-errors": 5}
-        left_s = sum(mean_s * attempts.get(c.case.name, 1) + self._waits_s(c) for c in possible)
-        return f"{line} · about {math.ceil(left_s / 60)} min of cases left"
+        delay_s, profile = app.startup_s + (app.commit_s or 0), self._profile()
+        times_s = [
+            self._pace.expected_s(each.case, delay_s) + self._waits_s(each)
+            for each in self._pending
+            if each.case.name not in self._board.passed and not self._untried(each, profile)
+        ]
+        used_s = min([*times_s[:1], (self._now_ns() - self._began_ns) / 1e9])
+        minutes = round((sum(times_s) - used_s) / 60)
+        return f"{line} · {f'about {minutes} min' if minutes else 'under 1 min'} of cases left"
 
 
 def _is_imitation(case: Case) -> bool:

@@ -12,11 +12,12 @@ import psutil
 
 from harness.core.app.model import Signal
 from harness.core.cluster import Address
+from harness.host.niceness import lower_priority
 from harness.processes.command import ShellCommand
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.processes.masked_log import MaskedLog
 from harness.processes.program_stacks import freeze, stacks_of_frozen
-from harness.run.app.connections import peers_of
+from harness.run.app.connections import Peers
 
 
 def log_file(folder: Path, number: int) -> Path:
@@ -27,10 +28,14 @@ def log_file(folder: Path, number: int) -> Path:
 class CommandRuntime:
     """Implements `harness.run.app.instances.Runtime`. `variables` has APP_STATE_ROOT."""
 
-    def __init__(self, command: str, variables: Mapping[str, str], folder: Path) -> None:
+    def __init__(
+        self, command: str, variables: Mapping[str, str], folder: Path, niceness: int = 0
+    ) -> None:
+        self._niceness = niceness
         self._command, self._variables, self._folder = command, variables, folder
         self._running: dict[int, ShellCommand] = {}
         self._logs: dict[int, MaskedLog] = {}
+        self._peers = Peers()
 
     def start(self, number: int) -> None:
         if earlier := self._running.get(number):
@@ -43,6 +48,9 @@ class CommandRuntime:
             self._running[number] = ShellCommand(
                 self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
             )
+        if self._niceness:
+            with suppress(OSError):
+                lower_priority(self._niceness, self._running[number].process.pid)
 
     def exit_code(self, number: int) -> int | None:
         return self._running[number].process.poll()
@@ -57,19 +65,30 @@ class CommandRuntime:
         return False
 
     def pids(self) -> list[int]:
-        return [pid for command in list(self._running.values()) for pid in command.states()]
+        return [pid for command in list(self._running.values()) for pid in command.pids()]
 
     def pids_of(self, number: int) -> list[int]:
-        return list(self._running[number].states())
+        return self._running[number].pids()
+
+    def cpu_s(self) -> float:
+        total_s = 0.0
+        for pid in self.pids():
+            with suppress(psutil.Error):
+                total_s += sum(psutil.Process(pid).cpu_times()[:4])
+        return total_s
 
     def peers(self) -> set[Address]:
-        return peers_of(self.pids())
+        return self._peers.of(self.pids())
 
     def addresses(self) -> list[str]:
         return []
 
     def is_paused(self, number: int) -> bool:
-        return set(self._running[number].states().values()) == {psutil.STATUS_STOPPED}
+        states = set()
+        for pid in self.pids_of(number):
+            with suppress(psutil.Error):
+                states.add(psutil.Process(pid).status())
+        return states - {psutil.STATUS_ZOMBIE} == {psutil.STATUS_STOPPED}
 
     def signal(self, number: int, signal: Signal) -> None:
         self._running[number].signal(signals.Signals[signal])

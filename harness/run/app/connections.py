@@ -1,10 +1,12 @@
 """Watches where the processes of `--app` connect to."""
 
 import math
+import os
 import socket
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from glob import glob
 from ipaddress import ip_address
 
 import psutil
@@ -68,6 +70,28 @@ class ConnectionWatch:
             return False
         connections = self._entrance.ask("connections")["connections"]
         return all(idle_s > for_s for *_, port, idle_s in connections if port in ports)
+
+
+class Peers:
+    """Calls `peers_of`, which reads every socket of the machine, only if there are new ones.
+
+    A socket may connect a moment after it was opened, so each change is looked at twice.
+    """
+
+    def __init__(self) -> None:
+        self._peers: set[Address] = set()
+        self._seen: tuple[set[str], set[str]] = set(), set()
+
+    def of(self, pids: Sequence[int]) -> set[Address]:
+        sockets = {}
+        for link in (link for pid in pids for link in glob(f"/proc/{pid}/fd/*")):
+            with suppress(OSError):
+                if (file := os.readlink(link)).startswith("socket:"):
+                    sockets[file] = int(link.split("/")[2])
+        if not psutil.LINUX or sockets.keys() - self._seen[0]:
+            self._peers = peers_of(set(sockets.values()) or pids)
+        self._seen = self._seen[1], set(sockets)
+        return self._peers
 
 
 def peers_of(pids: Iterable[int]) -> set[Address]:

@@ -1,20 +1,23 @@
 """Carries out the actions that the checklist decides on, and runs the threads beside it."""
 
 import time
-from collections.abc import Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
+from harness.core.support.progress import Say
 from harness.core.wait import occurs
 from harness.journals.fault_table import FaultJournal
 from harness.run.app import actions
 from harness.run.app.attempts import EFFECT_S
+from harness.run.app.case_board import CaseBoard
 from harness.run.app.checklist import ChecklistRun
 from harness.run.app.dead_members import DeadMembers
 from harness.run.app.first_case import start_with_first_case
+from harness.run.app.lanes import Lane
 from harness.run.app.session import AppSession
 from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
@@ -26,7 +29,12 @@ T = TypeVar("T")
 
 
 def run_checklist(
-    scenario: Scenario, schedule: Checklist, steps: Sequence[Step], startup: Startup
+    scenario: Scenario,
+    schedule: Checklist,
+    steps: Sequence[Step],
+    startup: Startup,
+    board: CaseBoard,
+    lane: Lane | None,
 ) -> float:
     """Start the program and try the cases. An interrupt or a failed client ends them.
 
@@ -56,13 +64,43 @@ def run_checklist(
                 app.stop.set()
 
         start(Watcher("removal of dead members", DeadMembers(app).remove, every_s=0.3))
-        driver = Driver(app, context, injector)
-        checklist = ChecklistRun(scenario, schedule, steps, app, context, time.monotonic_ns)
-        with context.phase("steady", STARTING):
+        driver = Driver(app, context, injector, lane.say if lane else context.progress.say)
+        checklist = ChecklistRun(
+            scenario, schedule, steps, app, context, time.monotonic_ns, board,
+            lane.number if lane else 0,
+        )  # fmt: skip
+        with context.phase("steady", STARTING), _as_copy(lane, startup, checklist):
             start_with_first_case(scenario, checklist, startup, driver.run)
         start(Watcher("watch of the clients", check_clients, every_s=1.0))
         with context.phase("faults"):
             return driver.run(checklist.try_all())
+
+
+@contextmanager
+def _as_copy(lane: Lane | None, startup: Startup, checklist: ChecklistRun) -> Iterator[None]:
+    """Tell the other lanes how the start and the baseline have gone.
+
+    An exit fails it too: with one port for each instance, two copies may keep one instance each.
+    """
+    if lane is None:
+        yield
+        return
+    app, gateway = startup.app, startup.context.cluster.open_entrance().gateway
+
+    def check_exits() -> None:
+        for code in app.instances.unexpected_exits[:1]:
+            lane.fail_baseline(f"an instance exited with status {code}")
+
+    (watcher := Watcher("watch of exits", check_exits, every_s=0.2, at_end=check_exits)).start()
+    begin_s, gateway_s = time.monotonic(), gateway.cpu_s()
+    try:
+        yield
+    finally:
+        watcher.stop()
+    if checklist.shortcut:
+        lane.fail_baseline("inputs were lost or repeated without any fault")
+    elif not app.stop.is_set():
+        lane.pass_baseline(app.cpu_s(), gateway.cpu_s() - gateway_s, time.monotonic() - begin_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +110,7 @@ class Driver:
     app: AppSession
     context: RunContext
     injector: Injector
+    say: Say
 
     def run(self, steps: actions.Steps[T]) -> T:
         result = None
@@ -110,5 +149,5 @@ class Driver:
         if report.case:
             self.app.record(report.case)
         for line in report.lines:
-            self.context.progress.say(line)
+            self.say(line)
         self.context.note([report.reason] if report.reason else [])

@@ -66,7 +66,7 @@ class AppSession:
     """
 
     def __init__(
-        self, spec: AppSpec, setup: AppSetup, context: RunContext, duration_s: float
+        self, spec: AppSpec, setup: AppSetup, context: RunContext, duration_s: float, lane: int = 0
     ) -> None:
         self.spec, self._context = spec, context
         self.startup_s, self.has_other_lanes, self.logged_framework = 0.0, False, ""
@@ -77,7 +77,7 @@ class AppSession:
         folder, access = context.run_dir.path / "app", context.cluster.access
         (folder / "state").mkdir(parents=True)
         context.spoils_cluster = True
-        around = self.around = Surroundings(spec, setup, context, folder)
+        around = self.around = Surroundings(spec, setup, context, folder, lane)
         self.endpoint = around.endpoint
         self._journal = APP_EVENTS.open(context.run_dir.path)
         self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
@@ -175,6 +175,11 @@ class AppSession:
             return False
         self.connections.sample()
         return not self.connections.has_connected
+
+    def cpu_s(self) -> float:
+        """Return the CPU time of the present processes of a command."""
+        runtime = self.around.runtime
+        return runtime.cpu_s() if isinstance(runtime, CommandRuntime) else 0.0
 
     def uses_offsets(self) -> bool:
         has_committed = bool(self.commits.committing)

@@ -45,12 +45,16 @@ _AUTO_COMMIT_S = 6.0
 
 @dataclass(slots=True, kw_only=True)
 class Startup:
-    """The steps before the faults. `run` takes them all, and a checklist adds its first case."""
+    """The steps before the faults. `run` takes them all, and a checklist adds its first case.
+
+    `is_cluster_own` means that it is a lane on a cluster that has nothing of other people.
+    """
 
     app: AppSession
     setup: AppSetup
     context: RunContext
     clients: Sequence[ClientSpec]
+    is_cluster_own: bool = False
     _calm: Traffic | None = None
 
     def run(self, *, is_hit: bool) -> Control:
@@ -64,7 +68,7 @@ class Startup:
 
     def require_gateway(self) -> None:
         """On a cluster with other people's topics, make sure that the program uses the gateway."""
-        if self.context.cluster.spec.is_prefixed:
+        if self.context.cluster.spec.is_prefixed and not self.is_cluster_own:
             try_connection(self.app, self.context)
 
     def launch(self) -> None:

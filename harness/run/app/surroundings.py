@@ -29,6 +29,8 @@ from harness.run.context import RunContext
 from harness.security.client_files import PROPERTIES, with_credentials
 
 _LOG_LINES = 20_000
+_LANE_NICENESS = 10
+"""A client may spin while it waits for slow brokers. Many of them would then starve the brokers."""
 
 
 class Surroundings:
@@ -39,7 +41,9 @@ class Surroundings:
         read_only_registry: the address of an outside registry, which they reach through a proxy.
     """
 
-    def __init__(self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path) -> None:
+    def __init__(
+        self, spec: AppSpec, setup: AppSetup, context: RunContext, folder: Path, lane: int = 0
+    ) -> None:
         self._spec, self._folder, cluster = spec, folder, context.cluster
         self._compose: AppServices | None = getattr(cluster, "services", None)
         self._services = read_compose_cluster(cluster.spec).other_services if self._compose else {}
@@ -47,6 +51,7 @@ class Surroundings:
         self.variables = {
             "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
             "APP_STATE_ROOT": str(folder / "state"),
+            "APP_LANE": str(lane),
         }
         if cluster.entrance:
             self.variables |= cluster.entrance.gateway.variables
@@ -73,7 +78,9 @@ class Surroundings:
             self.runtime = ServiceRuntime(self._compose, spec.service, spec.instances, folder)
         else:
             command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
-            self.runtime = CommandRuntime(command, with_credentials(self.variables), folder)
+            self.runtime = CommandRuntime(
+                command, with_credentials(self.variables), folder, _LANE_NICENESS * bool(lane)
+            )
 
     @property
     def registries(self) -> list[str]:

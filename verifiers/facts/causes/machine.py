@@ -90,7 +90,7 @@ def _window(cause: Cause, event: MachineEvent, origin_ns: int, to_ns: int) -> Ca
         f"the machine stalled for {(event.to_ns - event.from_ns) / S:.1f} s",
     )
     if isinstance(event, CpuPressure):
-        what = f"the machine's CPUs were overloaded {event.slowdown:g} times"
+        what = f"the machine's CPUs were overloaded by a factor of {event.slowdown:g}"
     elif isinstance(event, ClockStep):
         at_ns, what = event.to_ns, f"the machine's clock stepped by {event.by_ns / S:+.3f} s"
     text = f"{what} at {(at_ns - origin_ns) / S:.1f} s"

@@ -30,8 +30,11 @@ from harness.run.app import actions
 from harness.run.app.app_run import AppRun, run_of
 from harness.run.app.applicability import limit_s, why_untried
 from harness.run.app.by_queries import ByQueries
+from harness.run.app.case_board import CaseBoard
 from harness.run.app.checklist import ChecklistRun
+from harness.run.app.lanes import Lanes
 from harness.run.app.matching import Settled
+from harness.run.app.pace import Pace, usual_s
 from harness.run.nemesis import plan, plan_json
 from tests.documented import ROOT
 from tests.scenarios import document_of, scenario_of
@@ -137,7 +140,7 @@ def test_a_short_duration_begins_with_one_case_of_each_family():
 
 def run_cases(
     *, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, change=None, healed=(),
-    **settings,
+    board=None, lane=0, **settings,
 ):  # fmt: skip
     """Return the journal's lines, the console's and the actions, given which faults are confirmed.
 
@@ -163,7 +166,7 @@ def run_cases(
     context.cluster.brokers = BROKERS
     clock = count(step=10**9).__next__
     steps = ChecklistRun(
-        scenario, scenario.schedule, plan(scenario, 1), app, context, clock
+        scenario, scenario.schedule, plan(scenario, 1), app, context, clock, board, lane
     ).try_all()
     with suppress(StopIteration):
         while True:
@@ -276,7 +279,7 @@ def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, secon
         app_stuck_after="1ms",
     )  # fmt: skip
 
-    assert console[0] == "case 1 of 2: kill-before-produce · about 1 min of cases left"
+    assert console[0] == "case 1 of 2: kill-before-produce · under 1 min of cases left"
     assert "probably failed (unconfirmed); inputs missing so far: 3" in console[1]
     assert console[2].startswith("  likely cause: An offset was committed before")
     assert (lines[0].suspected, lines[1].outcome) == ({"app-missing": 3}, second)
@@ -540,3 +543,99 @@ def test_a_rebalance_in_an_outage_needs_a_member_to_leave(monkeypatch, members, 
     monkeypatch.setattr(AppWriteError, "hits", lambda *_: ["refused"])
 
     assert tried("rebalance-in-outage", change=change)[0][0] == outcome
+
+
+TWO = "kill-after-commit,sigterm"
+
+
+def test_a_lane_tries_only_the_cases_that_no_other_has_taken():
+    board = CaseBoard(lanes={"sigterm": 2})
+
+    assert tried(TWO, board=board, lane=1) == [("reached", "1"), ("left out",)]
+    assert (board.lanes["kill-after-commit"], board.passed) == (1, {"kill-after-commit"})
+
+
+@pytest.mark.parametrize(
+    ("given", "suspects"), [({"missing": 3}, {"sigterm"}), ({"confirmed": [False] * 3}, set())]
+)
+def test_a_lane_passes_no_case_that_failed_or_was_missed(given, suspects):
+    board = CaseBoard()
+
+    _, console, _ = run_cases(app_cases="sigterm", board=board, lane=1, **given)
+
+    assert (board.passed, board.suspects) == (set(), suspects)
+    assert "will be tried alone" in console[-1]
+
+
+def test_the_run_repeats_only_the_cases_that_no_lane_has_passed():
+    board = CaseBoard(lanes={"sigterm": 1, "kill-after-commit": 2}, passed={"sigterm"})
+
+    lines = run_cases(app_cases=TWO, board=board)[0]
+
+    assert [(line.name, line.outcome, line.lane) for line in lines] == [
+        ("sigterm", "in lane", 1),
+        ("kill-after-commit", "reached", 2),
+    ]
+
+
+@pytest.mark.parametrize(("missing", "attempts"), [(3, 1), (0, 3)])
+def test_a_suspect_is_tried_alone_until_it_fails_or_three_times(missing, attempts):
+    board = CaseBoard(lanes={"sigterm": 1}, suspects={"sigterm"})
+
+    (line,) = run_cases(app_cases="sigterm", board=board, missing=missing)[0]
+
+    assert len(line.faults) == attempts
+
+
+def test_a_lane_without_complete_evidence_keeps_only_its_failures():
+    board = CaseBoard(lanes={"a": 1, "b": 1, "c": 2}, passed={"a", "c"}, suspects={"b"})
+
+    board.discard(1)
+
+    assert (board.lanes, board.passed) == ({"b": 1, "c": 2}, {"c"})
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"app_dump": "cat rows"}, "--app-dump"),
+        ({"app_endpoint": "auto"}, "--app-endpoint"),
+        ({"port": 9092}, "--port"),
+        ({"faults": "app_kill"}, "--faults"),
+        ({"app_input": None, "app_feed": "http://localhost:8080/in"}, "--app-feed URL"),
+        ({"app_lanes": 0}, "choose 1 to 16"),
+        ({"app_lanes": "many"}, "app-lanes"),
+    ],
+)
+def test_lanes_are_refused_where_copies_would_share_something(settings, message):
+    with pytest.raises(UsageError, match=message):
+        scenario_of(FLAGS | {"app_lanes": 2} | settings)
+
+
+@pytest.mark.parametrize(
+    ("settings", "kept"),
+    [
+        ({}, {"leader-deposed", "group-coordinator-killed", "txn-coordinator-killed",
+              "rolling-restart", "burst"}),
+        ({"brokers": 1, "replication_factor": 1, "min_isr": 1}, {"connections-reset"}),
+        ({"app_cases": "sigterm,frozen,response-lost"}, {"sigterm"}),
+    ],
+)  # fmt: skip
+def test_the_run_keeps_the_real_faults_on_brokers_and_at_least_one_case(settings, kept):
+    scenario = scenario_of(FLAGS | {"app_lanes": "auto"} | settings)
+    lanes = Lanes(scenario=scenario, spec=scenario.workload.application, context=None, run_of=None)
+
+    shared = {step.case.name for step in lanes._shared(scenario.schedule.cases)}
+
+    assert set(names(scenario)) - shared - {"kill-before-first-commit"} == kept
+
+
+def test_the_estimate_follows_the_measured_pace():
+    pace, short, long = Pace(), CASES["sigterm"], CASES["fatal-errors"]
+    at_first = pace.expected_s(long, 0)
+
+    for _ in range(20):
+        pace.note(short, 3 * usual_s(short))
+
+    assert at_first == usual_s(long)
+    assert pace.expected_s(long, 0) == pytest.approx(3 * at_first, rel=0.05)
