@@ -57,8 +57,8 @@ runs:
     - id: cache
       if: ${{ !cancelled() }}
       run: |
-        if [[ -f $RUNNER_TEMP/kafka-chaos-cache/key ]]; then
-          echo "key=kafka-chaos-$RUNNER_OS-$RUNNER_ARCH-$(< "$RUNNER_TEMP/kafka-chaos-cache/key")" >> "$GITHUB_OUTPUT"
+        if [[ -f $RUNNER_TEMP/kafka-chaos-cache/kafka-chaos-ci/key ]]; then
+          echo "key=kafka-chaos-$RUNNER_OS-$RUNNER_ARCH-$(< "$RUNNER_TEMP/kafka-chaos-cache/kafka-chaos-ci/key")" >> "$GITHUB_OUTPUT"
         fi
       shell: bash
     - if: ${{ !cancelled() && steps.cache.outputs.key && steps.cache.outputs.key != steps.restored.outputs.cache-matched-key }}

@@ -10,7 +10,7 @@ from harness.app_records.templates import placeholders_in
 from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_cluster
 from harness.cluster.docker.compose_files.services import services_at
 from harness.core.app.exec_targets import exec_targets
-from harness.core.app.model import AppSpec
+from harness.core.app.model import AUTO_LANES, AppSpec
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe, fault_traits, target_traits
@@ -80,7 +80,9 @@ def _check_lanes(scenario: Scenario, app: AppSpec) -> None:
         f"the services {', '.join(services)}, which all copies would share": services,
         "--app-feed URL, which leads to only one copy": setup and setup.feed_url,
         "--port, because each copy needs brokers at ports of its own": cluster.gateway_port,
-        "--faults or another schedule that has no cases": isinstance(scenario.schedule, Mix),
+        "random faults, which have no cases to share": (
+            isinstance(scenario.schedule, Mix) and app.lanes != AUTO_LANES
+        ),
     }
     for obstacle in (text for text, applies in obstacles.items() if text and applies):
         raise UsageError(f"--app-lanes cannot be used with {obstacle}. Give --app-lanes 1.")

@@ -86,7 +86,7 @@ def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
         if (case := step.case) and case.name not in untried and not case.is_first
         if case.api in usual and case.family != "dependency"
     )
-    if needed_s > limit_s(scenario) and len(steps) > 1 and app.lanes == 1:
+    if needed_s > limit_s(scenario) and len(steps) > 1:
         reason = f"they need at least {needed_s:.0f} s, and --duration is {scenario.duration_s:g} s"
         remedy = "leave out --duration, or choose fewer cases with --app-cases"
         gaps.append(Gap(names=(), what="some cases", reason=reason, remedy=remedy))

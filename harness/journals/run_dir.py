@@ -53,6 +53,7 @@ class RunFields(TypedDict, total=False):
     available_within_s: float | None
     skip: Sequence[str]
     fewest_acked: int
+    lane: int
     contract: Mapping[str, object]
     settings: Mapping[str, object]
     cluster: object

@@ -83,6 +83,7 @@ class ClusterInfo:
     kubernetes: str | None = None
     agent_image: str | None = None
     pods: PodFacts | None = None
+    gateway_port: int = 0
     is_prefixed: bool = False
     is_shared: bool = False
 
@@ -213,6 +214,7 @@ class RunInfo:
     available_within_s: float | None = None
     skip: tuple[str, ...] = ()
     fewest_acked: int | None = None
+    lane: int | None = None
     contract: Mapping[str, Any] | None = None
     settings: Mapping[str, Any] | None = None
     cluster: ClusterInfo = field(default_factory=ClusterInfo)

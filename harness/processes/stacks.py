@@ -17,7 +17,7 @@ from harness.core.wait import occurs
 DUMP_S = 2.0
 """How long a runtime may take to print its threads."""
 _QUIET_S = 0.3
-_GDB_S = 15.0
+_GDB_S = 45.0
 # gdb must download and execute nothing, and an argument of a function can be a password.
 _GDB_FLAGS = (
     "-nx", "-batch", "-iex", "set auto-load off", "-iex", "set print frame-arguments none",

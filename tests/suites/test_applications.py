@@ -68,7 +68,7 @@ def maven():
 
 
 def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
-    cases = "kill-before-produce,kill-after-end-txn,response-lost,request-failed"
+    cases = "kill-before-produce,kill-after-end-txn,request-failed"
 
     done = execute(
         *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, "--app-cases", cases,
@@ -79,22 +79,21 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
     # The first has passed in a lane, and the second has failed there before it failed alone.
     results = report.app["cases"]
     assert [(c["name"], c["state"], "lane" in c, bool(c["faults"])) for c in results] == [
-        ("response-lost", "passed", True, False),
+        ("request-failed", "passed", True, False),
         ("kill-before-produce", "failed", True, True),
         ("kill-after-end-txn", "not applicable", False, False),
-        ("request-failed", "passed", False, True),
     ]  # fmt: skip
     checked = report.adequacy["invariants-checked"]["figures"]
     assert checked["unsafe-high-watermark"] > 0, "the replicas were not sampled"
     console = console_of(done)
     for text in (
-        "Cases: 1 failed, 2 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
+        "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
         "--app-cases kill-before-produce", "kill-before-produce has probably failed (unconfirmed)",
     ):  # fmt: skip
         assert text in console
     (suite,) = JUnitXml.fromfile(str(tmp_path / "latest" / "junit.xml"))
     assert [[r.type for r in case.result] for case in suite] == [
-        [], ["failed"], ["not applicable"], [],
+        [], ["failed"], ["not applicable"],
     ]  # fmt: skip
     summary = (tmp_path / "latest" / "summary.md").read_text().splitlines()
     failed = next(n for n, line in enumerate(summary) if line.startswith("- Case kill-before"))

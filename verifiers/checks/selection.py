@@ -63,7 +63,10 @@ def select_checkers(
     for name, decision in (
         decisions.items() if facts and not facts.run.info.cluster.is_judged else ()
     ):
-        is_of_cluster = is_built_in(CHECKERS[name].find) and not is_app_anomaly(name)
+        # The run of a lane has its cluster's evidence, also for a custom checker.
+        is_lane = facts is not None and facts.run.info.lane is not None
+        is_own = is_built_in(CHECKERS[name].find)
+        is_of_cluster = not is_app_anomaly(name) if is_own else is_lane
         if is_of_cluster and decision.state in (NOT_CHECKED, COULD_NOT_RUN):
             decisions[name] = Decision(state=SKIPPED, why="the cluster is not judged")
     for name in decisions.keys() & (facts.run.info.skip if facts else ()):

@@ -137,7 +137,10 @@ def fault_summary(record: RunRecord) -> str:
 
 
 def _confirmed_count(record: RunRecord) -> str:
-    return units.counted(sum(fault.result.proven for fault in record.faults), "confirmed fault")
+    count = sum(fault.result.proven for fault in record.faults)
+    if not count and (lanes := record.report.app.get("lanes")):
+        return f"{units.counted(lanes['faults'], 'confirmed fault')} in its lanes"
+    return units.counted(count, "confirmed fault")
 
 
 def _other_rulings(record: RunRecord, name: str) -> str:

@@ -16,7 +16,16 @@ _OF_CASES = "app-cases-reached"
 def with_lanes(report: Report, lanes: Mapping[int, Report]) -> Report:
     """Return the report of the whole run. It is INVALID only for what the run has seen alone."""
     cases = [_result(case, lanes) for case in report.app["cases"]]
-    reasons = list(report.reason_details)
+    totals = LaneTotals(
+        inputs=sum(lane.app.get("inputs", 0) for lane in lanes.values()),
+        faults=sum(fault.proven for lane in lanes.values() for fault in lane.faults),
+    )
+    # The lanes may have left no case to the run.
+    reasons = [
+        r
+        for r in report.reason_details
+        if r.code is not ReasonCode.NO_FAULT or not totals["faults"]
+    ]
     if report.verdict is not Verdict.INVALID:
         alone = {case["name"] for case in report.app["cases"] if case["state"] != IN_LANE}
         reasons += [
@@ -31,10 +40,6 @@ def with_lanes(report: Report, lanes: Mapping[int, Report]) -> Report:
             for c in cases
             if c["name"] not in alone and c["state"] != "passed"
         ]
-    totals = LaneTotals(
-        inputs=sum(lane.app.get("inputs", 0) for lane in lanes.values()),
-        faults=sum(fault.proven for lane in lanes.values() for fault in lane.faults),
-    )
     cells = {
         (cell.api, cell.error, cell.is_performed, cell.kind): cell
         for each in (*lanes.values(), report)
@@ -74,8 +79,8 @@ def _doubts(lane: Report, folder: str, alone: set[str]) -> list[str]:
         if reason.code is ReasonCode.FORBIDDEN_ANOMALY:
             flags = f"--app-lanes 1{f' --app-cases {failed}' if failed else ''}"
             doubts.append(
-                f"{reason.anomaly} was found in {folder}, but not with the program alone. The "
-                f"bug is rare, or the copies disturb each other. Repeat the run with {flags}."
+                f"{reason.anomaly} was found in {folder}. The copies may disturb each other, so it "
+                f"counts only if the program shows it alone: repeat the run with {flags}."
             )
         elif reason.rule != _OF_CASES and reason.fault_id not in repeated:
             doubts.append(f"In {folder}: {reason.text}")

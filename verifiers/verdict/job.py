@@ -21,6 +21,8 @@ from harness.core.wait import waiting_for
 from harness.journals.app import lane_folders
 from harness.journals.parsing import result_or_error
 from harness.journals.verdict import Report, write_verdict
+from verifiers.checks.checker import CHECKERS
+from verifiers.checks.frame import is_built_in
 from verifiers.run_folder.large_files import LargeFiles
 from verifiers.run_folder.merged_histories import gather
 from verifiers.run_folder.shared_job import JobRun, max_runs, span_of
@@ -101,7 +103,11 @@ def verify_all(
                 if (why := _why_inaccessible(spark, loaded)) is not None:
                     results[number] = why
         ready = {number: loaded for number, loaded in ready.items() if number not in results}
-        for numbers in _jobs(spark, ready):
+        # A shared job renames the topics, which a custom checker does not expect of a single run.
+        has_custom = not all(is_built_in(each.find) for each in CHECKERS.values())
+        alone = [n for n in ready if has_custom and (n in lanes or n >= len(run_dirs))]
+        others = {number: loaded for number, loaded in ready.items() if number not in alone}
+        for numbers in (*_jobs(spark, others), *([number] for number in alone)):
             runs = [ready[number] for number in numbers]
             job_results = _run_job(spark, runs, progress, Stopwatch(stopwatch), exact=exact)
             results |= dict(zip(numbers, job_results, strict=True))

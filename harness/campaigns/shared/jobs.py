@@ -11,6 +11,7 @@ from harness.cluster.pool import ClusterPool
 from harness.core.errors import KafkaChaosError
 from harness.core.support.progress import Say
 from harness.core.wait import first_done
+from harness.host.cores import usable_cores
 from harness.journals.run_dir import RunDir
 
 _CORES_PER_JOB, _GIB_PER_JOB = 4, 8
@@ -21,7 +22,7 @@ T = TypeVar("T")
 def default_jobs(cores: int | None = None, memory_gib: float | None = None) -> int:
     """Return how many clusters fit on a machine, by default this one, with their clients."""
     if cores is None:
-        cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+        cores = int(usable_cores())
     if memory_gib is None:
         memory_gib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     # The kernel reserves a little of the nominal memory.

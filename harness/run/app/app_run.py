@@ -48,7 +48,8 @@ class AppRun(ScenarioRun):
 
     def described(self) -> Mapping[str, Any]:
         # A dataclass with slots is recreated, which breaks `super()` without arguments.
-        return {**ScenarioRun.described(self), "app": self.spec}
+        lane = {"lane": self.lane.number} if self.lane else {}
+        return {**ScenarioRun.described(self), "app": self.spec, **lane}
 
     def again(self, run: Path, seed: int) -> str:
         if self.lane:

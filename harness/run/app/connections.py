@@ -14,6 +14,7 @@ import psutil
 from harness.cluster.gateway import GatewayEntrance
 from harness.core.cluster import Address
 
+_AT_LEAST_EVERY_S = 1.5
 _BUSY_SHARE = 0.1
 """A program that uses more of a core is taken to be still starting."""
 
@@ -75,12 +76,14 @@ class ConnectionWatch:
 class Peers:
     """Calls `peers_of`, which reads every socket of the machine, only if there are new ones.
 
-    A socket may connect a moment after it was opened, so each change is looked at twice.
+    A socket may connect a moment after it was opened, so each change is looked at twice. One that
+    takes longer, as for a slow DNS, is seen within `_AT_LEAST_EVERY_S`.
     """
 
     def __init__(self) -> None:
         self._peers: set[Address] = set()
         self._seen: tuple[set[str], set[str]] = set(), set()
+        self._due_s = 0.0
 
     def of(self, pids: Sequence[int]) -> set[Address]:
         sockets = {}
@@ -88,7 +91,8 @@ class Peers:
             with suppress(OSError):
                 if (file := os.readlink(link)).startswith("socket:"):
                     sockets[file] = int(link.split("/")[2])
-        if not psutil.LINUX or sockets.keys() - self._seen[0]:
+        if not psutil.LINUX or sockets.keys() - self._seen[0] or time.monotonic() > self._due_s:
+            self._due_s = time.monotonic() + _AT_LEAST_EVERY_S
             self._peers = peers_of(set(sockets.values()) or pids)
         self._seen = self._seen[1], set(sockets)
         return self._peers

@@ -88,7 +88,9 @@ def _as_copy(lane: Lane | None, startup: Startup, checklist: ChecklistRun) -> It
     app, gateway = startup.app, startup.context.cluster.open_entrance().gateway
 
     def check_exits() -> None:
-        for code in app.instances.unexpected_exits[:1]:
+        if app.instances.crashes:
+            lane.fail_baseline("an instance crashed", is_defect=True)
+        for code in app.instances.unexpected_exits[:1] if lane.lanes.count > 1 else ():
             lane.fail_baseline(f"an instance exited with status {code}")
 
     (watcher := Watcher("watch of exits", check_exits, every_s=0.2, at_end=check_exits)).start()

@@ -6,7 +6,6 @@ run's cluster as `--bootstrap` would, so it has a prefix and can touch no broker
 
 import logging
 import math
-import os
 import threading
 import time
 from collections.abc import Callable, Collection, Sequence
@@ -19,18 +18,18 @@ from harness.cluster.outside_cluster import CopyCluster
 from harness.cluster.pool import ClusterPool
 from harness.core.app.case import Case
 from harness.core.app.model import AUTO_LANES, MAX_LANES, AppSpec
-from harness.core.app.traffic import AppProfile
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import KafkaChaosError
+from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.fault import FAULTS, fault_traits
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.support.progress import Say
 from harness.core.wait import StopOf, occurs, unreported_waits
+from harness.host.cores import usable_cores
 from harness.journals.app import LANES, LanesEnded
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import read_info
-from harness.run.app.applicability import as_tried, why_untried
+from harness.run.app.applicability import as_tried, limit_s, why_untried
 from harness.run.app.case_board import CaseBoard
 from harness.run.app.pace import usual_s
 from harness.run.context import Run, RunContext
@@ -61,12 +60,17 @@ class Lane:
     def say(self, line: str) -> None:
         self.lanes.context.progress.say(f"lane {self.number}: {line}")
 
-    def fail_baseline(self, problem: str) -> None:
-        """End all lanes, because their copies may disturb each other."""
-        lanes = self.lanes
-        if not lanes.stop.is_set():
-            lanes.collision = lanes.collision or f"in {LANES}/{self.number}, {problem}"
-            lanes.stop.set()
+    def fail_baseline(self, problem: str, *, is_defect: bool = False) -> None:
+        """End all lanes. Only other copies can excuse the problem, and none excuses a defect."""
+        lanes, problem = self.lanes, f"{LANES}/{self.number}: {problem.rstrip('.')}"
+        if lanes.stop.is_set():
+            return
+        if is_defect or lanes.count == 1:
+            lanes.context.note([f"The baseline failed in {problem}."])
+        else:
+            lanes.collision = f"in {problem}"
+        lanes.has_failed = True
+        lanes.stop.set()
 
     def pass_baseline(self, program_s: float, gateway_s: float, elapsed_s: float) -> None:
         """Take the CPU times of its start and its baseline."""
@@ -83,6 +87,8 @@ class Lanes(ClusterPool):
     run_of: Callable[[Scenario, Lane], Run]
     board: CaseBoard = field(default_factory=CaseBoard)
     cores: dict[int, float] = field(default_factory=dict)
+    count: int = 1
+    has_failed: bool = False
     collision: str = ""
     stop: threading.Event = field(init=False)
 
@@ -97,6 +103,9 @@ class Lanes(ClusterPool):
         steps = self._shared(schedule.cases)
         if len(steps) < 2:
             return None
+        if limit_s(self.scenario) < math.inf:
+            context.progress.say("--duration limits the cases, so they are tried without lanes.")
+            return None
         shared = replace(schedule, cases=tuple(steps), rest=None, is_short=False)
         contract = replace(self.scenario.contract, linger_ms=_LINGER_MS)
         scenario = replace(
@@ -105,19 +114,23 @@ class Lanes(ClusterPool):
         self.stop, begin_s = StopOf(context.stop), time.monotonic()
         with context.phase("lanes"), unreported_waits(), ThreadPoolExecutor(MAX_LANES) as threads:
             try:
+                self.count = min(len(steps), self.spec.lanes or 1)
                 runs = [threads.submit(self._run, scenario, 1)]
-                count = min(len(steps), self._count(runs[0]))
+                count = self.count = min(len(steps), self._count(runs[0]))
+                if count == 1:
+                    self.stop.set()
                 context.progress.say(f"Copies of the program that share the cases: {count}")
                 runs += [threads.submit(self._run, scenario, n) for n in range(2, count + 1)]
                 self._await(runs)
             finally:
                 self.stop.set()
-        self.board = CaseBoard() if self.collision else self.board
+        if self.has_failed or count == 1:
+            self.board = CaseBoard(suspects=self.board.suspects)
         self.board.spent_s = time.monotonic() - begin_s
         ended = LanesEnded(time_ns=time.monotonic_ns(), count=count, collision=self.collision)
         if self.collision:
             context.progress.say(str(ended))
-        return ended
+        return ended if count > 1 else None
 
     def acquire(self, spec: ClusterSpec, run_dir: RunDir, *, say: Say) -> KafkaCluster:
         del say
@@ -132,7 +145,7 @@ class Lanes(ClusterPool):
     def _shared(self, steps: Sequence[Step]) -> list[Step]:
         """Return the cases that only hit a program and its requests, the longest first."""
         scenario, spec = self.scenario, self.spec
-        shared, is_run_hit = list[tuple[Case, Step]](), False
+        shared = list[tuple[Case, Step]]()
         for step in steps:
             case = as_tried(step, scenario, spec).case
             if case is None or case.is_first or why_untried(case, scenario, spec):
@@ -141,16 +154,8 @@ class Lanes(ClusterPool):
             is_own = traits.hits_app or (traits.hits_requests and not traits.needs_container)
             if is_own and FAULTS.is_built_in(case.fault):
                 shared.append((case, step))
-            else:
-                is_run_hit |= self._always_applies(case)
         shared.sort(key=lambda each: -usual_s(each[0]) * (1 + 2 * _has_long_wait(each[0])))
-        if shared and not is_run_hit:
-            # A run without a fault cannot be VALID, so it keeps a short case.
-            shared.remove(max(reversed(shared), key=lambda each: self._always_applies(each[0])))
         return [step for _, step in shared]
-
-    def _always_applies(self, case: Case) -> bool:
-        return not why_untried(case, self.scenario, self.spec, AppProfile())
 
     def _cluster(self) -> ClusterSpec:
         cluster = self.context.cluster
@@ -167,7 +172,7 @@ class Lanes(ClusterPool):
             return 1
         cores = self.cores[1] + _COMPARER_CORES * bool(self.spec.queries)
         self.context.progress.say(f"A lane uses about {cores:.2f} CPU cores.")
-        return max(1, min(_MOST_USEFUL, int(_CPU_SHARE * (os.cpu_count() or 1) / cores)))
+        return max(1, min(_MOST_USEFUL, int(_CPU_SHARE * usable_cores() / cores)))
 
     def _await(self, runs: Sequence[Future[None]]) -> None:
         def have_ended() -> bool:
@@ -188,7 +193,7 @@ class Lanes(ClusterPool):
         try:
             problems = read_info(runner.execute()).reasons
         except KafkaChaosError as error:
-            if runner.cause:
+            if runner.cause or (self.count == 1 and isinstance(error, UsageError)):
                 raise
             log.debug("lane %d failed", number, exc_info=True)
             problems = (str(error).splitlines()[0],)

@@ -4,6 +4,7 @@ import os
 from itertools import count
 
 from harness.host import idle_time
+from harness.host.cores import usable_cores
 from harness.host.environment import overridden, users_environment
 from harness.host.idle_time import IdleTime
 
@@ -32,3 +33,10 @@ def test_a_program_gets_no_variable_that_was_set_for_spark(monkeypatch):
         assert users_environment() == before
 
     assert dict(os.environ) == before
+
+
+def test_a_containers_quota_limits_its_cores(tmp_path):
+    (quota := tmp_path / "cpu.max").write_text("50000 100000\n")
+    assert usable_cores(quota) == 0.5
+    quota.write_text("max 100000\n")
+    assert usable_cores(quota) >= 1

@@ -32,7 +32,7 @@ from harness.run.app.applicability import limit_s, why_untried
 from harness.run.app.by_queries import ByQueries
 from harness.run.app.case_board import CaseBoard
 from harness.run.app.checklist import ChecklistRun
-from harness.run.app.lanes import Lanes
+from harness.run.app.lanes import Lane, Lanes
 from harness.run.app.matching import Settled
 from harness.run.app.pace import Pace, usual_s
 from harness.run.nemesis import plan, plan_json
@@ -601,7 +601,7 @@ def test_a_lane_without_complete_evidence_keeps_only_its_failures():
         ({"app_dump": "cat rows"}, "--app-dump"),
         ({"app_endpoint": "auto"}, "--app-endpoint"),
         ({"port": 9092}, "--port"),
-        ({"faults": "app_kill"}, "--faults"),
+        ({"faults": "app_kill"}, "random faults"),
         ({"app_input": None, "app_feed": "http://localhost:8080/in"}, "--app-feed URL"),
         ({"app_lanes": 0}, "choose 1 to 16"),
         ({"app_lanes": "many"}, "app-lanes"),
@@ -617,11 +617,10 @@ def test_lanes_are_refused_where_copies_would_share_something(settings, message)
     [
         ({}, {"leader-deposed", "group-coordinator-killed", "txn-coordinator-killed",
               "rolling-restart", "burst"}),
-        ({"brokers": 1, "replication_factor": 1, "min_isr": 1}, {"connections-reset"}),
-        ({"app_cases": "sigterm,frozen,response-lost"}, {"sigterm"}),
+        ({"brokers": 1, "replication_factor": 1, "min_isr": 1}, set()),
     ],
 )  # fmt: skip
-def test_the_run_keeps_the_real_faults_on_brokers_and_at_least_one_case(settings, kept):
+def test_the_run_keeps_the_real_faults_on_brokers(settings, kept):
     scenario = scenario_of(FLAGS | {"app_lanes": "auto"} | settings)
     lanes = Lanes(scenario=scenario, spec=scenario.workload.application, context=None, run_of=None)
 
@@ -639,3 +638,20 @@ def test_the_estimate_follows_the_measured_pace():
 
     assert at_first == usual_s(long)
     assert pace.expected_s(long, 0) == pytest.approx(3 * at_first, rel=0.05)
+
+
+def test_auto_lanes_suit_a_plan_without_cases():
+    assert scenario_of(FLAGS | {"app_lanes": "auto", "faults": "app_kill"})
+
+
+@pytest.mark.parametrize(
+    ("count", "is_defect", "is_excused"), [(2, False, True), (2, True, False), (1, False, False)]
+)
+def test_only_other_copies_excuse_a_failed_baseline(count, is_defect, is_excused):
+    lanes = Lanes(scenario=None, spec=None, context=Mock(), run_of=None, count=count)
+    lanes.stop = threading.Event()
+
+    Lane(number=1, lanes=lanes).fail_baseline("it went wrong", is_defect=is_defect)
+
+    assert (bool(lanes.collision), lanes.context.note.called) == (is_excused, not is_excused)
+    assert lanes.stop.is_set()

@@ -1,10 +1,14 @@
 """What the result says about a program that failed under random faults."""
 
+from dataclasses import replace
 from types import SimpleNamespace
 
-from harness.core.app.model import AppSpec
+import pytest
+
+from harness.core.app.model import DUMP, AppSpec
 from harness.core.app.traffic import AppProfile
 from harness.journals.app import AppHang
+from harness.journals.run_info import ClusterInfo
 from verifiers.report import app_sentences
 
 SPEC = AppSpec(input="orders", outputs=("invoices",), partitions=1)
@@ -50,3 +54,25 @@ def test_hangs_are_not_counted_as_inputs():
     assert app_sentences.lead(record, *record.ruled("forbidden")[0]) == (
         "The program stopped working 5 times, without exiting, and never processed 6,002 inputs."
     )
+
+
+@pytest.mark.parametrize(
+    ("case_s", "changes", "cluster", "is_suggested"),
+    [
+        (20, {}, {}, True),
+        (5, {}, {}, False),
+        (20, {"outputs": (DUMP,)}, {}, False),
+        (20, {"lanes": 4}, {}, False),
+        (20, {}, {"gateway_port": 9092}, False),
+    ],
+)
+def test_a_slow_checklist_suggests_lanes_where_they_can_work(
+    case_s, changes, cluster, is_suggested
+):
+    cases = [SimpleNamespace(outcome="reached", time_ns=n * case_s * 10**9) for n in range(20)]
+    app = SimpleNamespace(spec=replace(SPEC, **changes), cases=cases, lanes=None, unreplicated=None)
+    record = SimpleNamespace(
+        app=app, report=SimpleNamespace(app={}), cluster=ClusterInfo(**cluster), faults=()
+    )
+
+    assert ("--app-lanes auto" in " ".join(app_sentences.notes(record))) is is_suggested
