@@ -107,7 +107,7 @@ _NO_EXIT = Advice(
 _ADVICE = (_UNCHECKED, *NO_IDEMPOTENCE, NOT_ATOMIC)
 
 _RETRIABLE = Case(
-    name="retriable-errors", what="each request got the errors that a client must retry",
+    name="retriable-errors", length=5, what="each request got the errors that a client must retry",
     fault=ErrorSweep("retriable"), target=AllBrokers(), hold_s=10, family="errors",
     # With queries, the inputs must not stop at the first error.
     has_hit=lambda _: False, by_service=_parts, until=_has_had_all, is_over=_is_quiet,
@@ -118,12 +118,14 @@ _RETRIABLE = Case(
 _IN_ORDER = (
     _RETRIABLE,
     replace(
-        _RETRIABLE, name="producer-forgotten", what="a leader lost the state of its producer",
+        _RETRIABLE, name="producer-forgotten", length=2,
+        what="a leader lost the state of its producer",
         fault=ErrorSweep("sequence"), hold_s=6, api="Produce", inapplicable=_without_idempotence,
         until=_has_had_turn, is_over=_has_had_one, advice=(*_ADVICE, _NO_NEW_EPOCH),
     ),
     replace(
-        _RETRIABLE, name="fatal-errors", what="each request got the errors that need no retry",
+        _RETRIABLE, name="fatal-errors", length=9,
+        what="each request got the errors that need no retry",
         fault=ErrorSweep("fatal"), hold_s=6, until=_has_had_turn, is_over=_has_had_one,
         advice=(*_ADVICE, _NO_EXIT),
     ),

@@ -27,6 +27,6 @@ def with_imitation(case: Case) -> Case:
     imitation = Case(
         name=case.name, what=case.what, family=case.family, api=case.api, need=case.need,
         inapplicable=case.inapplicable, advice=case.advice, fault=next(iter(parts.values())),
-        target=TheApp(), hold_s=hold_s, by_service=lambda *_: parts,
+        target=TheApp(), hold_s=hold_s, by_service=lambda *_: parts, length=case.length,
     )  # fmt: skip
     return replace(case, imitation=imitation)

@@ -261,7 +261,7 @@ def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value o
         before, name=f"kill-after-{name}", what=f"{killed} after {api}", fault=AppKill(api)
     )
     if api == "Produce":
-        return replace(before, need="commit-while-held"), replace(
+        return replace(before, need="commit-while-held", length=2), replace(
             after, inapplicable=without_responses
         )
     need: Need | None = "commit" if api == "OffsetCommit" else None
@@ -287,7 +287,7 @@ _IN_ORDER = (
     ),
     *_kills("produce", "Produce"),
     Case(
-        name="leader-deposed", fault=Partition(), family="partition",
+        name="leader-deposed", fault=Partition(), family="partition", length=2,
         what="a leader of the output was cut from its followers, and then deposed",
         inapplicable=_without_output_topic, candidates=_leaders_to_depose, until=_is_deposed,
         has_hit=_has_written, need="new-leader", observe=_seen_of_leader,
@@ -372,7 +372,7 @@ _IN_ORDER = (
     ),
     Case(
         name="rolling-restart", what="the brokers were restarted cleanly, one after another",
-        fault=BrokerStop(), is_rolling=True, hold_s=0.2, family="broker kill",
+        fault=BrokerStop(), is_rolling=True, hold_s=0.2, family="broker kill", length=5,
         advice=(
             _WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL,
             Advice(
@@ -386,6 +386,7 @@ _IN_ORDER = (
     Case(
         name="burst", what="leaders and coordinators moved, and connections failed, for 10 s",
         fault=Burst(), hold_s=10, family="burst", candidates=lambda _, cluster: [*cluster.brokers],
+        length=3,
         advice=(
             _WEAK_ACKS, *NO_IDEMPOTENCE, NOT_ATOMIC, _HANGING_CALL,
             Advice(
@@ -400,7 +401,7 @@ _IN_ORDER = (
         name="frozen", what="an instance was frozen until its partitions had moved",
         fault=AppPause(), family="freeze", inapplicable=_without_rebalances, adapt=_freeze,
         by_service=_moments, need="takeover", observe=_seen_of_takeover, needs_members=True,
-        waits_for_timeout=True,
+        waits_for_timeout=True, length=2,
         advice=(
             Advice(
                 anomaly="app-duplicate", source=SEMANTICS,

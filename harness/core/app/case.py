@@ -52,6 +52,7 @@ class Case:
         fault, target, hold_s: those of its step in a plan.
         family: a run with a short duration tries one case of each family first.
         position: its place in the checklist. Custom cases come before the outages.
+        length: it takes about as long as this many simple cases, apart from outages and timeouts.
         api: it applies only if the program sends this request.
         inapplicable: returns why else it does not apply to a program, or "".
         candidates: returns the victims instead of `target`, best first; one for each attempt.
@@ -85,6 +86,7 @@ class Case:
     advice: tuple[Advice, ...] = ()
     family: str
     position: int = 50
+    length: int = 1
     api: str | None = None
     inapplicable: Callable[[AppSpec, AppProfile], str] = lambda *_: ""
     candidates: Callable[[Application, Cluster], list[Broker]] | None = None

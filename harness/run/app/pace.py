@@ -1,22 +1,16 @@
 """Estimates how long the cases of a checklist take."""
 
-from collections.abc import Mapping
 from dataclasses import dataclass
 
 from harness.core.app.case import Case
 
 _ATTEMPT_S = 6.0
 """An attempt at a case takes about this long, with a program that starts and commits at once."""
-_ATTEMPTS: Mapping[str, float] = {
-    "fatal-errors": 9, "retriable-errors": 5, "rolling-restart": 5, "burst": 3, "frozen": 2,
-    "kill-before-produce": 2, "leader-deposed": 2, "producer-forgotten": 2,
-}  # fmt: skip
-"""The cases that take as long as several attempts."""
 
 
 def usual_s(case: Case) -> float:
     """Return the time of a case without its outages and timeouts."""
-    return _ATTEMPT_S * _ATTEMPTS.get(case.name, 1)
+    return _ATTEMPT_S * case.length
 
 
 @dataclass(slots=True)
