@@ -41,7 +41,8 @@ def test_all_copies_are_compared_in_one_job(check, spark):
         "cents.",
         "",
     )
-    assert len(tracker.getJobIdsForGroup("damage")) == 1
+    # Two more parse the undamaged tables, once for all comparisons.
+    assert len(tracker.getJobIdsForGroup("damage")) == 3
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ def await_start(
     condition: Callable[[], object],
     what: str,
     last_lines: Callable[[], Iterable[bytes]],
-    clock_s: Callable[[], float] = time.monotonic,
+    clock_s: Callable[[], float] = lambda: time.monotonic(),
     load: Callable[[], float] = lambda: os.getloadavg()[0],
 ) -> None:
     """Progress is a new kind of line in a node's log, because one that retries repeats its lines.

@@ -122,6 +122,7 @@ def test_a_node_that_ends_while_the_cluster_starts_is_named_with_its_last_lines(
 def test_only_a_port_that_cannot_be_reached_ends_the_wait(instant_time, inside, outside, error):
     agent, answers, begin_s = Agent(), cycle(outside), instant_time[0]
     agent.open, made = inside, cluster(agent, set())
+    made.server_log = lambda _: ""
     made.probe_from_outside = lambda brokers, **_: {brokers[0].node_id: next(answers)}
 
     with pytest.raises(error, match=r"Broker 1 listens .*127.0.0.1:32001|to register"):
