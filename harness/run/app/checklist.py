@@ -161,8 +161,11 @@ class ChecklistRun:
         return None if is_mine else ("left out", _ELSEWHERE)
 
     def _impossible(self, tried: Tried, end_s: float) -> Untried | None:
-        untried, case = self._untried(tried, self._profile()), tried.case
-        is_over = self.shortcut or self.attempts.obstacle or self._app.stop.is_set()
+        app, case = self._app, tried.case
+        # A program that was stopped before it was measured has not shown which cases suit it.
+        is_unseen = app.stop.is_set() and not app.regular_apis
+        untried = self._untried(tried, None if is_unseen else self._profile())
+        is_over = self.shortcut or self.attempts.obstacle or app.stop.is_set()
         # It may send OffsetCommit after all.
         is_open = not untried or (untried[0] == "not applicable" and case.need == "commit")
         needs_interval = case.need in ("commit", "commit-while-held") and is_open and not is_over
@@ -178,7 +181,7 @@ class ChecklistRun:
             return None
         return "not tried" if isinstance(self._schedule.rest, Mix) else "not reached", _NO_TIME
 
-    def _untried(self, tried: Tried, profile: AppProfile) -> Untried | None:
+    def _untried(self, tried: Tried, profile: AppProfile | None) -> Untried | None:
         case = tried.case
         untried = why_untried(case, self._scenario, self._app.spec, profile)
         if untried or case.by_service(tried.step.fault, self._app):

@@ -655,3 +655,10 @@ def test_only_other_copies_excuse_a_failed_baseline(count, is_defect, is_excused
 
     assert (bool(lanes.collision), lanes.context.note.called) == (is_excused, not is_excused)
     assert lanes.stop.is_set()
+
+
+def test_a_program_that_was_stopped_at_its_start_rules_out_no_case():
+    given = {"once": PLAIN.apis, "change": lambda app: app.stop.set()}
+
+    assert tried("kill-before-produce", **given) == [("not reached",)]
+    assert tried("kill-before-produce", once=PLAIN.apis) == [("not applicable",)]
