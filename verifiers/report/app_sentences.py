@@ -117,6 +117,17 @@ def causes(record: RunRecord, *, has_rows: bool = True) -> list[str]:
     return [units.visible(line, 4000) for line in lines]
 
 
+def by_reason(lines: list[str]) -> list[tuple[str, list[str]]]:
+    """Return each reason among the `causes`, with the advice and the command that follow it."""
+    reasons = list[tuple[str, list[str]]]()
+    for line in lines:
+        if reasons and line.startswith(("likely cause:", "usual fix:", "this case", "these cases")):
+            reasons[-1][1].append(line)
+        else:
+            reasons.append((line, []))
+    return reasons
+
+
 def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[AppCause]:
     every = record.report.app.get("causes", ())
     return [cause for cause in every if cause["anomaly"] == name and cause["kind"] in finding.kinds]

@@ -71,7 +71,9 @@ def render(record: RunRecord) -> str:
         mark=sentences.SYMBOLS[record.report.verdict],
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
-        app_causes=app_sentences.causes(record, has_rows=False)[:_MAX_CAUSES],
+        app_causes=app_sentences.by_reason(app_sentences.causes(record, has_rows=False))[
+            :_MAX_CAUSES
+        ],
         wrong_rows=app_checklist.wrong_rows(record),
         cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
         errors=error_rows(record.report.error_table),
@@ -138,7 +140,7 @@ def _situations(record: RunRecord) -> list[tuple[str, str, SituationEntry]]:
 
 def axis_of(record: RunRecord) -> TimeAxis:
     """Return the time axis: from the steady phase to the final read, plus any outlying events."""
-    drawn = [p for p in record.phases if p.name not in ("start", "stop", "verify")]
+    drawn = [p for p in record.phases if p.name not in ("start", "lanes", "stop", "verify")]
     times = [t for p in drawn for t in (p.from_s, p.to_s)]
     for fault in record.faults:
         times += [t for t in (fault.decided_s, fault.injected_s, fault.healed_s) if t is not None]

@@ -42,6 +42,12 @@ def test_a_loss_gets_the_advice_of_the_cases_with_its_fault_in_the_terms_of_its_
     assert "Producer.RequiredAcks" in lines[3]
 
 
+def test_advice_is_no_reason_of_its_own():
+    lines = app_sentences.causes(record_with("app-missing", {"dropped": 2}, ["10", "9"]))
+
+    assert app_sentences.by_reason(lines)[:2] == [(lines[0], []), (lines[1], lines[2:4])]
+
+
 def test_a_fault_that_no_case_has_gets_general_advice():
     lines = app_sentences.causes(record_with("app-missing", {"dropped": 1}, ["1"], "disk_slow"))
 

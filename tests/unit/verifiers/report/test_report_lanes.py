@@ -1,6 +1,7 @@
 """What the report shows of copies, pauses, groups and brokers' logs."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,8 @@ from tests.unit import report_fixture as fixture
 from verifiers.report import log_plots as log_pictures
 from verifiers.report import record_reading
 from verifiers.report.interval_lanes import group_lane, pauses_lane, script_lane
-from verifiers.report.model import LogSample, RunRecord, ScriptStep
+from verifiers.report.model import LogSample, Phase, RunRecord, ScriptStep
+from verifiers.report.page import axis_of
 from verifiers.report.quantity_lanes import lag_lane
 from verifiers.report.svg import TimeAxis
 
@@ -21,6 +23,12 @@ LOG = {"leo": 100, "log_start": 0, "high_watermark": 90, "epochs": [[0, 0], [3, 
 @pytest.fixture
 def record(tmp_path: Path) -> RunRecord:
     return record_reading.read_record(fixture.valid(tmp_path))
+
+
+def test_the_time_of_a_programs_lanes_is_not_drawn(record: RunRecord) -> None:
+    phases = (Phase(name="lanes", from_s=-200, to_s=-1), *record.phases)
+
+    assert axis_of(replace(record, phases=phases)) == axis_of(record)
 
 
 def test_copies_are_read_by_partition_and_broker(record: RunRecord) -> None:
