@@ -131,6 +131,18 @@ def test_a_case_that_fails_only_in_a_lane_is_unknown(tmp_path):
 
 
 @pytest.mark.nightly
+def test_lanes_with_queries_send_inputs_during_short_faults(tmp_path):
+    done = execute(
+        *CLI, "run", "--app", BILLING, *TOPICS, "--app-lanes", "2",
+        "--app-cases", "kill-before-produce,response-lost,sigterm",
+        "--app-expect", "SELECT DISTINCT id FROM orders",
+        "--app-actual", "SELECT DISTINCT `order`.id AS id FROM invoices", "--store", tmp_path,
+    )  # fmt: skip
+
+    assert all("lane" in case for case in verdict_of(done, tmp_path).app["cases"])
+
+
+@pytest.mark.nightly
 def test_a_run_with_lanes_needs_their_evidence(tmp_path):
     done = execute(*CLI, "run", "--app", BILLING, *TOPICS, *SHORT_CASES, "--store", tmp_path)
     lane = verdict_of(done, tmp_path).app["cases"][0]["lane"]

@@ -25,7 +25,8 @@ from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
 
 _LANE_TICK_S = 0.2
-"""A lane sends its inputs in batches, because requests cost far more than records."""
+"""A lane sends its inputs in batches, because requests cost far more than records. With
+queries it does not, because the inputs stop soon after a fault has begun, and some must meet it."""
 _CHECKED: set[str] = set()
 """Checking queries starts Spark, so a campaign does it once for the same settings."""
 
@@ -95,7 +96,7 @@ class AppRun(ScenarioRun):
         if ended:
             app.record(ended)
         clients = scenario.workload.clients(self.contract)
-        if lane:
+        if lane and not self.spec.queries:
             clients = tuple(client.with_settings(tick_s=_LANE_TICK_S) for client in clients)
         startup, used_s = Startup(
             app=app, setup=setup, context=context, clients=clients,
