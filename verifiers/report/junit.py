@@ -16,6 +16,8 @@ _RULING_LABELS = {
     "permitted": "Permitted by the contract",
 }
 
+_WITHOUT_RESULT = {"not reached", "not tried"}
+
 
 def write_junit(record: RunRecord, path: Path) -> None:
     """Write a test case for each checker, for each fault's evidence, and for the verdict.
@@ -46,7 +48,7 @@ def write_junit(record: RunRecord, path: Path) -> None:
 def _checklist_tests(record: RunRecord) -> list[TestCase]:
     results, verdict = app_checklist.cases(record), record.report.verdict
     states = {result["state"] for result in results}
-    showing = {"failed"} if verdict is Verdict.INVALID else {"not reached", "not tried"}
+    showing = {"failed"} if verdict is Verdict.INVALID else _WITHOUT_RESULT
     is_shown = verdict is Verdict.VALID or not results or states & showing
     own = [] if is_shown else [_verdict_case(record)]
     return [*own, *(_checklist_case(record, result) for result in results)]
@@ -93,9 +95,7 @@ def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
         case.result[0].text = "\n".join(units.visible(line, 4000) for line in lines)
     elif state != "passed":
         # An INVALID run has its failures. The cases that they have prevented are no further ones.
-        is_open = (
-            state in ("not reached", "not tried") and record.report.verdict is not Verdict.INVALID
-        )
+        is_open = state in _WITHOUT_RESULT and record.report.verdict is not Verdict.INVALID
         case.result = [(Error if is_open else Skipped)(text, state)]
     case.system_out = text
     return case

@@ -46,6 +46,8 @@ _DIVERGENCE = "replica-divergence"
 
 
 def render(record: RunRecord) -> str:
+    reasons, doubts = sentences.split_reasons(record)
+    causes = app_sentences.by_reason(app_sentences.causes(record, has_rows=False))
     template = page_template(
         _HERE / "page.html.j2",
         instant=units.instant,
@@ -71,16 +73,14 @@ def render(record: RunRecord) -> str:
         mark=sentences.SYMBOLS[record.report.verdict],
         headline=sentences.headline(record),
         fault_summary=sentences.fault_summary(record),
-        app_causes=app_sentences.by_reason(app_sentences.causes(record, has_rows=False))[
-            :_MAX_CAUSES
-        ],
+        app_causes=causes[:_MAX_CAUSES],
         wrong_rows=app_checklist.wrong_rows(record),
         cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
         errors=error_rows(record.report.error_table),
         error_line=error_line(record.report.error_table),
         app_notes=app_sentences.notes(record),
-        reasons=sentences.split_reasons(record)[0],
-        doubts=sentences.split_reasons(record)[1],
+        reasons=reasons,
+        doubts=doubts,
         unconfirmed_cases=app_checklist.unconfirmed(record),
         contract=sentences.contract(record),
         counts=sentences.counts(record),

@@ -98,10 +98,11 @@ class AppRun(ScenarioRun):
         clients = scenario.workload.clients(self.contract)
         if lane and not self.spec.queries:
             clients = tuple(client.with_settings(tick_s=_LANE_TICK_S) for client in clients)
-        startup, used_s = Startup(
+        startup = Startup(
             app=app, setup=setup, context=context, clients=clients,
             is_cluster_own=bool(lane and not lane.lanes.context.cluster.spec.is_prefixed),
-        ), 0.0  # fmt: skip
+        )  # fmt: skip
+        used_s = 0.0
         context.start_clock()
         if isinstance(scenario.schedule, Checklist):
             used_s = run_checklist(scenario, scenario.schedule, steps, startup, board, lane)
