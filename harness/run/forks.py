@@ -20,14 +20,16 @@ StartServer = Callable[[int], subprocess.Popen[bytes]]
 class Forked:
     """The `Handle` of a client. `pid` is 0 if the server has not started it."""
 
-    def __init__(self, server: socket.socket, module: str, settings: Path, log: IO[bytes]) -> None:
+    def __init__(
+        self, server: socket.socket, request: tuple[str, str, bool], log: IO[bytes]
+    ) -> None:
         (commands, stdin), (stdout, replies), (status, ended) = (os.pipe() for _ in range(3))
         self.stdin, self.stdout = os.fdopen(stdin, "wb"), os.fdopen(stdout, "rb")
         self._status = os.fdopen(status, "rb")
         self._code: int | None = None
-        request = json.dumps([module, str(settings)]).encode()
         with suppress(OSError):
-            socket.send_fds(server, [request], [commands, replies, log.fileno(), ended])
+            descriptors = [commands, replies, log.fileno(), ended]
+            socket.send_fds(server, [json.dumps(request).encode()], descriptors)
         for descriptor in (commands, replies, ended):
             os.close(descriptor)
         self.pid = int(self._status.readline() or 0)
@@ -52,24 +54,31 @@ class Forked:
 
 
 class Forks:
-    """One server for each client library."""
+    """One server for each client library.
 
-    def __init__(self) -> None:
+    The clients of a server together get the CPU share of one process. With `producers_apart`, each
+    producer gets a small share of its own instead: while it spins, the others would starve.
+    """
+
+    def __init__(self, *, producers_apart: bool = False) -> None:
+        self._producers_apart = producers_apart
         self._servers: dict[Hashable, tuple[socket.socket, subprocess.Popen[bytes]]] = {}
         self._lock = threading.Lock()
 
     def start(
         self, library: Hashable, start_server: StartServer, client: tuple[str, Path], log: IO[bytes]
     ) -> Forked:
+        module, settings = client
+        request = module, str(settings), self._producers_apart and module.endswith(".producer")
         with self._lock:
             if library not in self._servers:
                 ours, theirs = socket.socketpair()
                 with theirs:
                     self._servers[library] = ours, start_server(theirs.fileno())
-            if not (forked := Forked(self._servers[library][0], *client, log)).pid:
+            if not (forked := Forked(self._servers[library][0], request, log)).pid:
                 self._end(library)
                 raise EnvironmentBroken(
-                    f"The client did not start: see the logs in {client[1].parent}."
+                    f"The client did not start: see the logs in {settings.parent}."
                 )
             return forked
 

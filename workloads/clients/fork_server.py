@@ -2,8 +2,9 @@
 
     python -m workloads.clients.fork_server DESCRIPTOR
 
-A request on that socket is a JSON list of a module and its settings file. It carries the client's
-stdin, stdout and stderr, and a pipe that gets a line with its pid and one with its exit code.
+A request on that socket is a JSON list: a module, its settings file, and whether the client gets a
+session of its own, at a low priority. It carries the client's stdin, stdout and stderr, and a pipe
+that gets a line with its pid and one with its exit code.
 """
 
 import importlib
@@ -35,20 +36,17 @@ def main() -> None:
     while (request := socket.recv_fds(requests, _REQUEST_BYTES, 4))[0]:
         if not os.fork():
             requests.close()
-            _supervise(*json.loads(request[0]), descriptors=request[1])
+            module, settings, is_apart = json.loads(request[0])
+            _supervise(module, settings, is_apart=is_apart, descriptors=request[1])
         for descriptor in request[1]:
             os.close(descriptor)
 
 
-def _supervise(module: str, settings: str, *, descriptors: list[int]) -> NoReturn:
-    """The clients stay in this session, so that together they get the CPU share of one.
-
-    The producer of a program's inputs does not: while it spins, the observers would starve.
-    """
+def _supervise(module: str, settings: str, *, is_apart: bool, descriptors: list[int]) -> NoReturn:
     *stdio, status = descriptors
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     if not (pid := os.fork()):
-        if module.endswith(".producer") and "app_formats" in json.loads(Path(settings).read_text()):
+        if is_apart:
             os.setsid()
             lower_priority(PRODUCER_NICENESS)
         else:

@@ -105,9 +105,8 @@ class Pace:
         """Return the pace that the order "slow" asks for. One with a `clock` closes windows."""
         if "clock" in order:
             return cls(_CLOSING_RATE_PER_S, CLOSING_INPUTS)
-        if "rate_per_s" in order:
-            return cls(order["rate_per_s"], tick_s=tick_s)
-        return cls(_SLOW_RATE_PER_S if order["is_slow"] else full_per_s)
+        usual_per_s = _SLOW_RATE_PER_S if order.get("is_slow") else full_per_s
+        return cls(order.get("rate_per_s", usual_per_s), tick_s=tick_s)
 
     def due(self) -> tuple[int, float]:
         """Return the number of records due now and, if that is 0, the seconds to wait."""

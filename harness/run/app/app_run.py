@@ -85,7 +85,7 @@ class AppRun(ScenarioRun):
         if lane := self.lane:
             board, ended, context.forks = lane.lanes.board, None, lane.lanes.context.forks
         else:
-            context.forks = Forks()
+            context.forks = Forks(producers_apart=True)
             context.at_end.append(context.forks.close)
             lanes = Lanes(
                 scenario=scenario, spec=self.spec, context=context,
