@@ -75,16 +75,14 @@ def _check_lanes(scenario: Scenario, app: AppSpec) -> None:
         return
     cluster, setup = cluster_to_start(scenario), workload_hooks(scenario.workload).app_setup_plan
     services = read_compose_cluster(cluster).other_services if cluster.compose else {}
-    obstacles = {
-        app.why_no_lanes(): True,
-        f"the services {', '.join(services)}, which all copies would share": services,
-        "--app-feed URL, which leads to only one copy": setup and setup.feed_url,
-        "--port, because each copy needs brokers at ports of its own": cluster.gateway_port,
-        "random faults, which have no cases to share": (
-            isinstance(scenario.schedule, Mix) and app.lanes != AUTO_LANES
-        ),
-    }
-    for obstacle in (text for text, applies in obstacles.items() if text and applies):
+    obstacle = app.why_no_lanes(
+        shared=", ".join(services),
+        has_feed_url=bool(setup and setup.feed_url),
+        port=cluster.gateway_port,
+    )
+    if not obstacle and isinstance(scenario.schedule, Mix) and app.lanes != AUTO_LANES:
+        obstacle = "random faults, which have no cases to share"
+    if obstacle:
         raise UsageError(f"--app-lanes cannot be used with {obstacle}. Give --app-lanes 1.")
 
 

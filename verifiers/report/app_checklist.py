@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from harness.core.app.advice import Advice, Symptom, advice_lines
 from harness.core.app.case import CASES
@@ -39,6 +39,26 @@ _OWN_STOPS = {
     "heal": "when the run ended the case by sending SIGTERM to the added instance",
     "restart": "when the run killed the program to end its hang",
 }
+
+
+@dataclass(frozen=True, slots=True)
+class Reason:
+    """One reason for a verdict, with the advice that follows it.
+
+    Attributes:
+        case: the case whose failure it states.
+        again: the label and the command that repeat the cases up to this one.
+    """
+
+    text: str
+    details: tuple[str, ...] = ()
+    case: str = ""
+    again: tuple[str, str] | None = None
+
+    @property
+    def lines(self) -> list[str]:
+        again = [": ".join(self.again)] if self.again else []
+        return [units.visible(line, 4000) for line in (self.text, *self.details, *again)]
 
 
 def cases(record: RunRecord) -> Sequence[CaseResult]:
@@ -107,26 +127,34 @@ def _effect(name: str, count: int) -> str:
     return f"{units.counted(count, noun)} {(_EFFECTS | KINDS_OF_ROWS).get(name, name)}"
 
 
-def explanation(record: RunRecord, *, has_rows: bool = True) -> list[str]:
+def explanation(record: RunRecord, *, has_rows: bool = True) -> list[Reason]:
     """Return each failure with its cause and fix, the first wrong rows, and how to repeat it.
 
     Cases with the same advice share it. The page, without `has_rows`, shows the rows and the
     unconfirmed cases elsewhere.
     """
     calm = [cause for cause in _forbidden(record) if cause.get("is_calm")]
-    lines = (
-        [f"Without any fault: {_effects(record, calm)}.", *_advice(record, calm)] if calm else []
-    )
+    reasons = []
+    if calm:
+        reasons.append(
+            Reason(f"Without any fault: {_effects(record, calm)}.", _advice(record, calm))
+        )
     failed = [case for case in cases(record) if case["state"] == "failed"]
     for advice, own in by_key(failed, lambda case: _advice_in(record, case)).items():
-        lines += [*(line for case in own for line in _failure(record, case)), *advice]
+        reasons += [_failure(record, case, advice * (case is own[-1])) for case in own]
     if rest := unexplained(record, [c for c in _forbidden(record) if c["anomaly"] == RESULT]):
-        lines.append(f"After the random faults: {_effects(record, rest)}.")
-        lines += general_advice(record, rest)
+        text = f"After the random faults: {_effects(record, rest)}."
+        reasons.append(Reason(text, general_advice(record, rest)))
     if has_rows:
-        lines[1:1] = [f"  {line}." for line in row_lines(wrong_rows(record))]
-        lines += unconfirmed(record)
-    return lines + _again(record, [*(case["name"] for case in failed), *dict(_unconfirmed(record))])
+        reasons = [*with_rows(record, reasons), *map(Reason, unconfirmed(record))]
+    again = _again(record, [*(case["name"] for case in failed), *dict(_unconfirmed(record))])
+    return [*reasons[:-1], *(replace(last, again=again) for last in reasons[-1:])]
+
+
+def with_rows(record: RunRecord, reasons: Sequence[Reason]) -> list[Reason]:
+    """Add the first wrong rows to the first reason."""
+    rows = tuple(f"  {line}." for line in row_lines(wrong_rows(record)))
+    return [*(replace(first, details=rows + first.details) for first in reasons[:1]), *reasons[1:]]
 
 
 def unconfirmed(record: RunRecord) -> list[str]:
@@ -152,9 +180,10 @@ def example_rows(record: RunRecord, finding: AnomalyFinding) -> list[dict[str, s
     ]
 
 
-def explain(record: RunRecord, case: CaseResult) -> list[str]:
+def explain(record: RunRecord, case: CaseResult) -> Reason:
     """Return the explanation of one failed case."""
-    return [*_failure(record, case), *_advice_in(record, case), *_again(record, [case["name"]])]
+    failure = _failure(record, case, _advice_in(record, case))
+    return replace(failure, again=_again(record, [case["name"]]))
 
 
 def unexplained(record: RunRecord, causes: Sequence[AppCause]) -> list[AppCause]:
@@ -175,12 +204,15 @@ def general_advice(record: RunRecord, causes: Sequence[AppCause]) -> tuple[str, 
     return _advice(record, causes, [advice for case in similar for advice in case.advice])
 
 
-def _failure(record: RunRecord, case: CaseResult) -> Iterator[str]:
+def _failure(record: RunRecord, case: CaseResult, advice: tuple[str, ...]) -> Reason:
     causes = _causes_in(record, case)
-    yield f"Case {case['name']} failed: {detail(record, case)} when {case['what']}."
-    for stop, when in _OWN_STOPS.items():
-        if count := sum(cause["count"] for cause in causes if cause.get("own_stop") == stop):
-            yield f"{units.count(count)} of the lost inputs were still in progress {when}."
+    stops = (
+        f"{units.count(count)} of the lost inputs were still in progress {when}."
+        for stop, when in _OWN_STOPS.items()
+        if (count := sum(cause["count"] for cause in causes if cause.get("own_stop") == stop))
+    )
+    text = f"Case {case['name']} failed: {detail(record, case)} when {case['what']}."
+    return Reason(text, (*stops, *advice), case["name"])
 
 
 def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
@@ -194,11 +226,11 @@ def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
             yield case.name, case.reason
 
 
-def _again(record: RunRecord, names: Sequence[str]) -> list[str]:
+def _again(record: RunRecord, names: Sequence[str]) -> tuple[str, str] | None:
     label = "this case alone" if len(names) == 1 else "these cases alone"
     flags = f"--app-cases {','.join(names)}"
     flags += " --app-lanes 1" * bool(names[1:] and record.app and record.app.spec.lanes != 1)
-    return [f"{label}: {record.command} {flags}"] * bool(names and record.command)
+    return (label, f"{record.command} {flags}") if names and record.command else None
 
 
 def _advice_in(record: RunRecord, case: CaseResult) -> tuple[str, ...]:

@@ -10,7 +10,13 @@ from harness.journals.output_checks import check_line
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
 from verifiers.report import units
-from verifiers.report.app_checklist import KINDS_OF_ROWS, explanation, general_advice, unexplained
+from verifiers.report.app_checklist import (
+    KINDS_OF_ROWS,
+    Reason,
+    explanation,
+    general_advice,
+    unexplained,
+)
 from verifiers.report.model import RunRecord
 
 _OF_INPUTS = {
@@ -95,7 +101,7 @@ def _inputs(spec: AppSpec, count: int) -> str:
     return f"{units.count(count)} {spec.input}" if is_plural else records
 
 
-def causes(record: RunRecord, *, has_rows: bool = True) -> list[str]:
+def causes(record: RunRecord, *, has_rows: bool = True) -> list[Reason]:
     """Explain the cases, and the most frequent other violations of the worst forbidden anomaly."""
     own = [cause for worst in record.ruled("forbidden")[:1] for cause in _causes_of(record, *worst)]
     pending = Counter[str]()
@@ -107,25 +113,19 @@ def causes(record: RunRecord, *, has_rows: bool = True) -> list[str]:
     others = sorted(
         unexplained(record, own), key=lambda cause: (-cause["count"], len(cause["fault_id"] or ""))
     )
-    lines = [*explanation(record, has_rows=has_rows)]
-    lines += [_cause(cause, is_only=len(own) == 1) for cause in others[:_MAX_CAUSES]]
-    lines += general_advice(record, others)
-    lines += [
-        f"The topic '{topic}' has {units.counted(count, 'missing input')}, still unconsumed."
+    sentences = [_cause(cause, is_only=len(own) == 1) for cause in others[:_MAX_CAUSES]]
+    unconsumed = (
+        Reason(
+            f"The topic '{topic}' has {units.counted(count, 'missing input')}, still unconsumed."
+        )
         for topic, count in pending.items()
+    )
+    return [
+        *explanation(record, has_rows=has_rows),
+        *map(Reason, sentences[:-1]),
+        *(Reason(last, general_advice(record, others)) for last in sentences[-1:]),
+        *unconsumed,
     ]
-    return [units.visible(line, 4000) for line in lines]
-
-
-def by_reason(lines: list[str]) -> list[tuple[str, list[str]]]:
-    """Return each reason among the `causes`, with the advice and the command that follow it."""
-    reasons = list[tuple[str, list[str]]]()
-    for line in lines:
-        if reasons and line.startswith(("likely cause:", "usual fix:", "this case", "these cases")):
-            reasons[-1][1].append(line)
-        else:
-            reasons.append((line, []))
-    return reasons
 
 
 def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[AppCause]:
@@ -172,8 +172,13 @@ def _lanes(record: RunRecord) -> list[str]:
         ]
     times_ns = [case.time_ns for case in app.cases if case.outcome == "reached"]
     is_slow = len(times_ns) >= _MANY_CASES and max(times_ns) - min(times_ns) > _SLOW_NS
-    is_plain = app.spec.input != FEED and not (record.cluster.compose or app.spec.why_no_lanes())
-    may_help = is_slow and is_plain and app.spec.lanes == 1 and not record.cluster.gateway_port
+    # The run folder does not say whether a feed is a URL, or which services a Compose file has.
+    obstacle = app.spec.why_no_lanes(
+        shared="of the Compose file" * bool(record.cluster.compose),
+        has_feed_url=app.spec.input == FEED,
+        port=record.cluster.gateway_port,
+    )
+    may_help = is_slow and app.spec.lanes == 1 and not obstacle
     return ["For a shorter run, --app-lanes auto tries the cases side by side."] * may_help
 
 

@@ -91,8 +91,7 @@ def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
     text = units.visible(f"{state}: {app_checklist.detail(record, result) or result['what']}", 4000)
     if state == "failed":
         case.result = [Failure(text, state)]
-        lines = app_checklist.explain(record, result)
-        case.result[0].text = "\n".join(units.visible(line, 4000) for line in lines)
+        case.result[0].text = "\n".join(app_checklist.explain(record, result).lines)
     elif state != "passed":
         # An INVALID run has its failures. The cases that they have prevented are no further ones.
         is_open = state in _WITHOUT_RESULT and record.report.verdict is not Verdict.INVALID

@@ -47,7 +47,7 @@ _DIVERGENCE = "replica-divergence"
 
 def render(record: RunRecord) -> str:
     reasons, doubts = sentences.split_reasons(record)
-    causes = app_sentences.by_reason(app_sentences.causes(record, has_rows=False))
+    causes = app_sentences.causes(record, has_rows=False)
     template = page_template(
         _HERE / "page.html.j2",
         instant=units.instant,

@@ -2,6 +2,7 @@
 
 import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 
 from harness.core.app.model import is_app_anomaly
 from harness.core.app.queries import RESULT
@@ -9,7 +10,7 @@ from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
 from harness.journals.app import stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
-from harness.markdown import Markdown, code, escape
+from harness.markdown import code, escape
 from verifiers.report import app_checklist, app_sentences, sentences, units
 from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
@@ -35,7 +36,7 @@ def console_lines(record: RunRecord) -> list[str]:
             else []
         ),
         *(f"  {line}" for line in sentences.not_checked(record)),
-        *(f"  {line}" for line in app_sentences.causes(record)),
+        *(f"  {line}" for reason in app_sentences.causes(record) for line in reason.lines),
         *(
             f"  {line}"
             for line in (*app_checklist.by_state(record), *app_checklist.imitated(record))
@@ -172,15 +173,14 @@ def _failures(record: RunRecord) -> Iterator[str]:
     """Yield the items that explain a program's violations. Each failed case has its own command."""
     failed = [case for case in app_checklist.cases(record) if case["state"] == "failed"]
     own = [app_checklist.explain(record, case) for case in failed]
-    known = {line for lines in own for line in lines}
-    others = [line for line in app_sentences.causes(record) if line not in known]
-    for lines in (*own, *([line] for line in others)):
-        for number, line in enumerate(lines):
-            label, is_command, command = line.partition(" alone: kafka-chaos ")
-            text = escape(line, 2000)
-            if is_command and label in ("this case", "these cases"):
-                text = Markdown(f"{label} alone: {code(f'kafka-chaos {command}', 4000)}")
-            yield f"{'  ' * bool(number)}- {text}"
+    others = [each for each in app_sentences.causes(record, has_rows=False) if not each.case]
+    unconfirmed = map(app_checklist.Reason, app_checklist.unconfirmed(record))
+    reasons = [*own, *(replace(each, again=None) for each in others), *unconfirmed]
+    for reason in app_checklist.with_rows(record, reasons):
+        yield f"- {escape(reason.text, 2000)}"
+        yield from (f"  - {escape(line.strip(), 2000)}" for line in reason.details)
+        if reason.again:
+            yield f"  - {reason.again[0]}: {code(reason.again[1], 4000)}"
 
 
 def _about(record: RunRecord) -> list[str]:

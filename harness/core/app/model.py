@@ -184,13 +184,21 @@ class AppSpec:
     readable_topics: tuple[str, ...] = ()
     lanes: int = 1
 
-    def why_no_lanes(self) -> str:
-        """Return the flag that rules lanes out, and the reason; empty if none does."""
-        if self.service:
-            return "--app-service, whose copies would share their containers' names and services"
-        if DUMP in self.outputs:
-            return "--app-dump, because the rows of one copy could hide the loss of another"
-        return "--app-endpoint, which all copies would share" if self.endpoint else ""
+    def why_no_lanes(self, *, shared: str, has_feed_url: bool, port: int | None) -> str:
+        """Return what rules lanes out, and why. `shared` names the other Compose services."""
+        obstacles = {
+            "--app-service, whose copies would share their containers' names and services": (
+                self.service
+            ),
+            "--app-dump, because the rows of one copy could hide the loss of another": (
+                DUMP in self.outputs
+            ),
+            "--app-endpoint, which all copies would share": self.endpoint,
+            f"the services {shared}, which all copies would share": shared,
+            "--app-feed URL, which leads to only one copy": has_feed_url,
+            "--port, because each copy needs brokers at ports of its own": port,
+        }
+        return next((text for text, applies in obstacles.items() if applies), "")
 
     @property
     def inputs(self) -> tuple[str, ...]:

@@ -35,23 +35,18 @@ def record_with(anomaly, kinds, fault_ids, fault="partition"):
 
 
 def test_a_loss_gets_the_advice_of_the_cases_with_its_fault_in_the_terms_of_its_library():
-    lines = app_sentences.causes(record_with("app-missing", {"dropped": 2}, ["10", "9"]))
+    first, second = app_sentences.causes(record_with("app-missing", {"dropped": 2}, ["10", "9"]))
 
-    assert [line.rpartition("fault ")[2] for line in lines[:2]] == ["9.", "10."]
-    assert lines[2] == "likely cause: The program does not wait until its records are replicated."
-    assert "Producer.RequiredAcks" in lines[3]
-
-
-def test_advice_is_no_reason_of_its_own():
-    lines = app_sentences.causes(record_with("app-missing", {"dropped": 2}, ["10", "9"]))
-
-    assert app_sentences.by_reason(lines)[:2] == [(lines[0], []), (lines[1], lines[2:4])]
+    assert [each.text.rpartition("fault ")[2] for each in (first, second)] == ["9.", "10."]
+    cause, fix, *_ = first.details + second.details
+    assert cause == "likely cause: The program does not wait until its records are replicated."
+    assert "Producer.RequiredAcks" in fix
 
 
 def test_a_fault_that_no_case_has_gets_general_advice():
-    lines = app_sentences.causes(record_with("app-missing", {"dropped": 1}, ["1"], "disk_slow"))
+    (reason,) = app_sentences.causes(record_with("app-missing", {"dropped": 1}, ["1"], "disk_slow"))
 
-    assert "treated inputs as done before their outputs were durable" in lines[1]
+    assert "treated inputs as done before their outputs were durable" in reason.details[0]
 
 
 def test_hangs_are_not_counted_as_inputs():
