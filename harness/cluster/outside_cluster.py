@@ -138,7 +138,7 @@ def connect(spec: ClusterSpec, *, folder: Path, say: Say) -> OutsideCluster:
     addresses = log_in_to(access, timeout_s=_CONNECT_TIMEOUT_S)
     cluster = OutsideCluster(replace(spec, brokers=len(addresses)), folder, access, addresses)
     ids = ", ".join(str(broker.node_id) for broker in cluster.brokers)
-    say(f"The cluster at {spec.bootstrap} has the brokers {ids}.")
+    say(f"The cluster at {spec.bootstrap} has brokers with these ids: {ids}.")
     if spec.is_prefixed:
         return PrefixedCluster(cluster, own_names.choose_names(spec, cluster.admin, say))
     for broker in cluster.brokers:

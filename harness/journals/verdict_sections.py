@@ -233,6 +233,7 @@ class LaneTotals(_Section):
     """The inputs and the confirmed faults of the lanes, which the other figures leave out."""
 
     inputs: int
+    arrived: int
     faults: int
 
 

@@ -79,6 +79,8 @@ def valid_lead(record: RunRecord, faults: str) -> str:
         return ""
     spec, section = record.app.spec, record.report.app
     arrived, total = section.get("arrived", 0), section.get("inputs", 0)
+    if lanes := section.get("lanes"):
+        arrived, total = arrived + lanes["arrived"], total + lanes["inputs"]
     if result := section.get("result"):
         rows = units.counted(result["expected"], "row")
         return units.visible(
@@ -167,8 +169,9 @@ def _lanes(record: RunRecord) -> list[str]:
         count = sum(bool(case.lane) for case in app.cases)
         return [
             f"{units.counted(app.lanes.count, 'lane')} tried {units.counted(count, 'case')}, with "
-            f"{units.counted(totals['inputs'], 'more input')} and "
-            f"{units.counted(totals['faults'], 'more confirmed fault')}: see {LANES}/."
+            f"{units.counted(totals['inputs'], 'input')} and "
+            f"{units.counted(totals['faults'], 'confirmed fault')}: see {LANES}/. "
+            "The counts of the run leave them out."
         ]
     times_ns = [case.time_ns for case in app.cases if case.outcome == "reached"]
     is_slow = len(times_ns) >= _MANY_CASES and max(times_ns) - min(times_ns) > _SLOW_NS

@@ -138,9 +138,8 @@ def fault_summary(record: RunRecord) -> str:
 
 def _confirmed_count(record: RunRecord) -> str:
     count = sum(fault.result.proven for fault in record.faults)
-    if not count and (lanes := record.report.app.get("lanes")):
-        return f"{units.counted(lanes['faults'], 'confirmed fault')} in its lanes"
-    return units.counted(count, "confirmed fault")
+    lanes = record.report.app.get("lanes")
+    return units.counted(count + (lanes["faults"] if lanes else 0), "confirmed fault")
 
 
 def _other_rulings(record: RunRecord, name: str) -> str:

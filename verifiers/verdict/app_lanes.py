@@ -18,6 +18,7 @@ def with_lanes(report: Report, lanes: Mapping[int, Report]) -> Report:
     cases = [_result(case, lanes) for case in report.app["cases"]]
     totals = LaneTotals(
         inputs=sum(lane.app.get("inputs", 0) for lane in lanes.values()),
+        arrived=sum(lane.app.get("arrived", 0) for lane in lanes.values()),
         faults=sum(fault.proven for lane in lanes.values() for fault in lane.faults),
     )
     # The lanes may have left no case to the run.

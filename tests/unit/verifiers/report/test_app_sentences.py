@@ -77,3 +77,11 @@ def test_a_slow_checklist_suggests_lanes_where_they_can_work(
     )
 
     assert ("--app-lanes auto" in " ".join(app_sentences.notes(record))) is is_suggested
+
+
+def test_the_lead_counts_the_inputs_that_met_the_faults_in_lanes():
+    lanes = {"inputs": 200, "arrived": 200, "faults": 2}
+    section = {"inputs": 30, "arrived": 30, "lanes": lanes}
+    record = SimpleNamespace(app=SimpleNamespace(spec=SPEC), report=SimpleNamespace(app=section))
+
+    assert app_sentences.valid_lead(record, "2 confirmed faults").startswith("All 230 ")
