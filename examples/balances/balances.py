@@ -62,7 +62,11 @@ def without_stored(payments: list[Message]) -> list[Message]:
 
 consumer.subscribe(["payments"], **({"on_assign": seek_to_stored} if STORES_OFFSETS else {}))
 while True:
-    payments = [each for each in consumer.consume(500, 0.2) if not each.error()]
+    messages = consumer.consume(500, 0.2)
+    # librdkafka recovers from other errors, but after this one it never reads its partitions.
+    if any("Failed to fetch committed offset" in str(each.error()) for each in messages):
+        raise SystemExit("The consumer could not fetch its offsets.")
+    payments = [each for each in messages if not each.error()]
     if not payments:
         continue
     with database.transaction():

@@ -7,7 +7,7 @@ import json
 import os
 import sys
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Message, Producer
 
 AUTO_COMMIT = "--auto-commit" in sys.argv
 
@@ -19,6 +19,13 @@ def invoice_for(order: bytes) -> bytes:
 def exit_unless_delivered(error: object, _message: object) -> None:
     if error:
         sys.exit(f"An invoice was not delivered: {error}")
+
+
+def is_record(message: Message) -> bool:
+    # librdkafka recovers from other errors, but after this one it never reads its partitions.
+    if "Failed to fetch committed offset" in str(message.error()):
+        sys.exit(f"The consumer cannot continue: {message.error()}")
+    return not message.error()
 
 
 def cluster_settings() -> dict[str, str]:
@@ -46,7 +53,7 @@ def main() -> None:
     )
     consumer.subscribe(["orders"])
     while True:
-        orders = [order for order in consumer.consume(100, timeout=0.5) if not order.error()]
+        orders = list(filter(is_record, consumer.consume(100, timeout=0.5)))
         for order in orders:
             invoice = invoice_for(order.value())
             producer.produce("invoices", invoice, order.key(), on_delivery=exit_unless_delivered)

@@ -91,6 +91,10 @@ _NO_RETRY = Advice(
     cause="After an error that can be retried, the program or its library neither retried nor "
     "exited. The report's table shows the error.",
     fix="Upgrade the library. Until then, exit when a call fails or does not return in time.",
+    by_library={
+        "librdkafka": 'Exit or replace the consumer after the error "Failed to fetch committed '
+        'offsets" (librdkafka issue 5586), and when a call does not return in time.',
+    },
 )  # fmt: skip
 _NO_NEW_EPOCH = Advice(
     anomaly="app-stuck", source="KIP-360",

@@ -12,12 +12,15 @@ import pytest
 import yaml
 from junitparser import JUnitXml
 
+from faults.support.broker_errors import broker_errors
+from harness.core.proxy_rule import GatewayRule
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from harness.processes.supervisor import descendants
 from harness.provision import apt
+from kafka_chaos import TopicSpec
 from tests.bench.checklist import PROGRAMS
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
@@ -328,3 +331,20 @@ def test_a_service_of_a_compose_file(tmp_path, foreign_image):
     assert list(report.app["settings"]["isolation"]) == ["read_committed"]
     assert (tmp_path / "latest" / "app" / "instance-1.log").stat().st_size
     assert left_behind((tmp_path / "latest").resolve()) == []
+
+
+@pytest.mark.nightly
+def test_billing_exits_if_librdkafka_gives_up_fetching_its_offsets(kafka_cluster):
+    kafka_cluster.create_topic(TopicSpec(name="orders", partitions=1, replication_factor=1))
+    entrance = kafka_cluster.open_entrance()
+    cells = [
+        e.cell() for e in broker_errors() if (e.api, e.name) == ("OffsetFetch", "NOT_COORDINATOR")
+    ]
+    GatewayRule(entrance).arm({"effect": "sweep", "ms": 0, "cells": cells})
+    variables = os.environ | {"KAFKA_BOOTSTRAP_SERVERS": entrance.access.bootstrap}
+
+    billing = subprocess.run(
+        shlex.split(BILLING), env=variables, capture_output=True, text=True, timeout=60, check=False
+    )
+
+    assert "The consumer cannot continue" in billing.stderr

@@ -30,9 +30,15 @@ def new_producer(settings=()):
     return Producer(CLUSTER | (dict(settings) or {"enable.idempotence": True}))
 
 
+def is_record(message):
+    if "Failed to fetch committed offset" in str(message.error()):
+        os._exit(1)  # librdkafka would never read its partitions.
+    return not message.error()
+
+
 def batches(consumer, size=100):
     while True:
-        if records := [each for each in consumer.consume(size, 0.2) if not each.error()]:
+        if records := [each for each in consumer.consume(size, 0.2) if is_record(each)]:
             yield records
 
 
@@ -111,7 +117,7 @@ def offsets_outside_transaction(is_wrong):
     while True:
         end_s = time.monotonic() + 0.3
         while time.monotonic() < end_s:
-            if (record := consumer.poll(0.05)) and not record.error():
+            if (record := consumer.poll(0.05)) and is_record(record):
                 records.append(record)
         if records:
             # Ends the process if librdkafka hangs: finding 12 in docs/results/findings.md.
@@ -156,7 +162,7 @@ def buffering(*, flushes_on_revoke=True, flushes_on_sigterm=True):
     while not stopping:
         if len(held) >= 100:
             checkpoint(flushes=True)
-        if (record := consumer.poll(0.2)) and not record.error():
+        if (record := consumer.poll(0.2)) and is_record(record):
             held.append(record)
     checkpoint(flushes_on_sigterm)
     consumer.close()
@@ -187,7 +193,7 @@ def drops_on_revoke(is_wrong):
 
     consumer, due_s = subscribe(on_revoke=on_revoke), 0.0
     while True:
-        if (record := consumer.poll(0.1)) and not record.error():
+        if (record := consumer.poll(0.1)) and is_record(record):
             send(producer, [record], on_delivery)
         if time.monotonic() > due_s:
             if not producer.flush(0.1):
