@@ -152,9 +152,12 @@ def explanation(record: RunRecord, *, has_rows: bool = True) -> list[Reason]:
 
 
 def with_rows(record: RunRecord, reasons: Sequence[Reason]) -> list[Reason]:
-    """Add the first wrong rows to the first reason."""
+    """Add the first wrong rows to the first reason. Undecided rows may have none."""
     rows = tuple(f"  {line}." for line in row_lines(wrong_rows(record)))
-    return [*(replace(first, details=rows + first.details) for first in reasons[:1]), *reasons[1:]]
+    if not reasons:
+        return list(map(Reason, rows))
+    first, *others = reasons
+    return [replace(first, details=rows + first.details), *others]
 
 
 def unconfirmed(record: RunRecord) -> list[str]:

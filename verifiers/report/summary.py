@@ -177,7 +177,7 @@ def _failures(record: RunRecord) -> Iterator[str]:
     unconfirmed = map(app_checklist.Reason, app_checklist.unconfirmed(record))
     reasons = [*own, *(replace(each, again=None) for each in others), *unconfirmed]
     for reason in app_checklist.with_rows(record, reasons):
-        yield f"- {escape(reason.text, 2000)}"
+        yield f"- {escape(reason.text.strip(), 2000)}"
         yield from (f"  - {escape(line.strip(), 2000)}" for line in reason.details)
         if reason.again:
             yield f"  - {reason.again[0]}: {code(reason.again[1], 4000)}"

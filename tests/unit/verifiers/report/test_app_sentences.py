@@ -7,6 +7,7 @@ import pytest
 
 from harness.core.app.model import DUMP, AppSpec
 from harness.core.app.traffic import AppProfile
+from harness.core.verdict import Verdict
 from harness.journals.app import AppHang
 from harness.journals.run_info import ClusterInfo
 from verifiers.report import app_sentences
@@ -38,7 +39,8 @@ def test_a_loss_gets_the_advice_of_the_cases_with_its_fault_in_the_terms_of_its_
     first, second = app_sentences.causes(record_with("app-missing", {"dropped": 2}, ["10", "9"]))
 
     assert [each.text.rpartition("fault ")[2] for each in (first, second)] == ["9.", "10."]
-    cause, fix, *_ = first.details + second.details
+    assert first.details == ()
+    cause, fix, *_ = second.details
     assert cause == "likely cause: The program does not wait until its records are replicated."
     assert "Producer.RequiredAcks" in fix
 
@@ -47,6 +49,16 @@ def test_a_fault_that_no_case_has_gets_general_advice():
     (reason,) = app_sentences.causes(record_with("app-missing", {"dropped": 1}, ["1"], "disk_slow"))
 
     assert "treated inputs as done before their outputs were durable" in reason.details[0]
+
+
+def test_wrong_rows_are_shown_although_no_case_has_failed():
+    record = record_with("app-result", {}, [])
+    row = {"row": "key 1", "expected": "2", "actual": "3", "difference": ""}
+    record.report.verdict, record.report.app["result"] = Verdict.UNKNOWN, {"rows": [row]}
+
+    (reason,) = app_sentences.causes(record)
+
+    assert reason.lines == ["  key 1: expected 2, actual 3."]
 
 
 def test_hangs_are_not_counted_as_inputs():
