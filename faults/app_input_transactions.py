@@ -13,6 +13,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.evidence import EvidenceLabel, EvidenceLabels
 from harness.core.fault import Evidence, FaultTraits, Target, fault
+from harness.core.hit import HIT_COUNT
 from harness.core.scenario import Scenario, Step
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.workload_hooks import workload_hooks
@@ -35,8 +36,9 @@ class AppInputTransactions:
     """
 
     traits: ClassVar[FaultTraits] = app_traits("every input partition must get gaps between inputs")
+    changes_input: ClassVar[bool] = True
     own_target: ClassVar[Target] = TheApp()
-    extra_lease_s: ClassVar[float] = 60.0
+    extra_lease_s: ClassVar[float] = 90.0
     evidence_labels: ClassVar[EvidenceLabels] = {
         "with_gaps": EvidenceLabel("the input's offsets", "{} partitions got gaps"),
     }
@@ -65,8 +67,10 @@ class AppInputTransactions:
             for number in running:
                 app.instances.signal(number, "SIGCONT")
         count = sum(has_gaps.values())
+        # Ordinary inputs have been sent, so another attempt can take the place of this one.
+        missed = {HIT_COUNT: 0} if count < len(has_gaps) else {}
         return Evidence(
-            "inject", observed=is_frozen and count == len(has_gaps), details={"with_gaps": count},
+            "inject", observed=is_frozen and not missed, details={"with_gaps": count, **missed},
             question="" if count else "does the cluster permit transactions? See clients/*.log.",
         )  # fmt: skip
 

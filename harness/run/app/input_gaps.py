@@ -4,6 +4,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
+from functools import partial
 
 from confluent_kafka import Consumer, TopicPartition
 
@@ -17,7 +18,8 @@ from harness.security.access import Access
 
 _GAPS = 2
 """A Fetch request that is already waiting may return the records before the first gap."""
-_GAPS_S = 20.0
+_GAPS_S, _SLOW_GAPS_S = 20.0, 40.0
+"""The second is added if there are some gaps: on a busy machine, a transaction takes a second."""
 _REPLICAS = "transaction.state.log.replication.factor"
 
 
@@ -55,7 +57,9 @@ def make_gaps(
         consumer.assign([TopicPartition(*place, admin.end_offset(*place)) for place in places])
         transact(is_on=True)
         try:
-            occurs(has_all, timeout_s=_GAPS_S, interval_s=0.02, stop=stop, what="offset gaps")
+            wait = partial(occurs, has_all, interval_s=0.02, stop=stop, what="offset gaps")
+            if not wait(timeout_s=_GAPS_S) and gaps.total():
+                wait(timeout_s=_SLOW_GAPS_S)
         finally:
             transact(is_on=False)
     return {f"{topic}-{number}": gaps[topic, number] >= _GAPS for topic, number in places}

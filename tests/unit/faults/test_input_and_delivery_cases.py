@@ -11,6 +11,7 @@ from harness.core.app.case import CASES
 from harness.core.app.model import APP
 from harness.core.app.traffic import AppProfile, Traffic
 from harness.core.errors import ClusterBroken
+from harness.core.hit import has_missed
 from harness.run.app.input_gaps import permits_transactions
 
 
@@ -39,7 +40,10 @@ def test_transactions_count_only_with_gaps_in_every_partition(has_gaps):
 
     cluster, states = program(send)
 
-    assert AppInputTransactions().inject(cluster, ()).observed == all(has_gaps)
+    evidence = AppInputTransactions().inject(cluster, ())
+
+    # A later attempt makes up only for a miss.
+    assert (evidence.observed, has_missed(evidence.details)) == (all(has_gaps), not all(has_gaps))
     assert meanwhile == ["paused", "paused"]
     assert set(states.values()) == {"running"}
 
