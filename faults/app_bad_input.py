@@ -34,6 +34,7 @@ class AppBadInput:
     """
 
     traits: ClassVar[FaultTraits] = app_traits("the broker must acknowledge the extra records")
+    changes_input: ClassVar[bool] = True
     own_target: ClassVar[Target] = TheApp()
     evidence_labels: ClassVar[EvidenceLabels] = {
         "written": EvidenceLabel("broker's responses", "{} records were acknowledged")

@@ -58,6 +58,7 @@ class AppInputExpiry:
     traits: ClassVar[FaultTraits] = app_traits(
         "the log must start beyond the committed offsets, and the program must then continue"
     )
+    changes_input: ClassVar[bool] = True
     own_target: ClassVar[Target] = AppFault.own_target
     extra_lease_s: ClassVar[float] = 600.0
     evidence_labels: ClassVar[EvidenceLabels] = {

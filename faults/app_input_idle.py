@@ -37,6 +37,7 @@ class AppInputIdle:
     """
 
     traits: ClassVar[FaultTraits] = app_traits("no input may be acknowledged until the heal")
+    changes_input: ClassVar[bool] = True
     own_target: ClassVar[Target] = TheApp()
     extra_lease_s: ClassVar[float] = QUIET_WITHIN_S + _MARKERS_S
     evidence_labels: ClassVar[EvidenceLabels] = {

@@ -77,7 +77,7 @@ class App(AppSettings):
     def topics(self, contract: Contract) -> tuple[TopicSpec, ...]:
         """Return the input and output topics, which have the same settings."""
         (own,) = super(App, self).topics(contract)
-        names = dict.fromkeys((own.name, *self.input_topics, *self.output_topics))
+        names = dict.fromkeys((own.name, *self.input_topics, *self.written_topics))
         return tuple(replace(own, name=name, record_bytes=None) for name in names)
 
     def clients(self, contract: Contract) -> tuple[ClientSpec, ...]:
@@ -128,7 +128,7 @@ class App(AppSettings):
         # A fetch returns as soon as there is a record, so a longer wait only saves requests.
         config = consumer_config("read_committed") | {"fetch.wait.max.ms": 500}
         kinds: list[dict[str, Any]] = [
-            {"outputs": self.output_topics, "config": config},
+            {"outputs": self.written_topics, "config": config},
             {"outputs": [DUMP] if self.app_dump else [], "command": self.app_dump},
             {
                 "outputs": [ENDPOINT] if self.app_endpoint else [],

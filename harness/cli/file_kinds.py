@@ -41,7 +41,7 @@ def kind_of_file(path: Path) -> FileKind:
 def _varies(name: str, node: Any) -> bool:  # noqa: ANN401 (PyYAML's node)
     """Return whether a setting has several values in a form that only a night file has."""
     setting = setting_for(name)
-    if node.id == "scalar" or (setting is None and name != "scenario"):
+    if node.id == "scalar" or name == "stages" or (setting is None and name != "scenario"):
         return False
     if setting is not None and setting.name == "app_record":
         templates = [item[0] if node.id == "mapping" else item for item in node.value]

@@ -11,13 +11,14 @@ from typing import Any
 
 from harness.cli.defaults import help_and_default
 from harness.cli.known_file import BUILTIN, FIELDS, FINGERPRINT, REQUIRED
-from harness.cli.scenario_file import STEP_KEYS
+from harness.cli.scenario_file import STAGES, STEP_KEYS
 from harness.cli.single_values import COMMANDS
 from harness.cli.sources import all_settings
 from harness.configuration.field_values import choices_of
 from harness.configuration.setting_text import BY_NAME
 from harness.configuration.upgrade import RENAMED
 from harness.core.app.case import CASES
+from harness.core.app.stages import KEYS_OF_STAGE
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.event import EVENTS
 from harness.core.fault import FAULTS, TARGETS
@@ -99,6 +100,10 @@ def _forms(setting: Setting | None, value: Schema, *, is_night: bool) -> list[Sc
     forms = [value, {"type": "array", "items": value, **({} if takes_many else {"maxItems": 1})}]
     if setting and setting.syntax == "pairs":
         forms.append({"type": "object", "additionalProperties": _PLAIN_OR_LIST})
+    if setting and setting.name == STAGES:
+        keys = dict.fromkeys(KEYS_OF_STAGE, _PLAIN_OR_LIST)
+        stage = {"type": "object", "properties": keys, "additionalProperties": False}
+        return [value, {"type": "object", "minProperties": 1, "additionalProperties": stage}]
     if not is_night:
         return forms
     alternatives = {"type": "array", "minItems": 1, "items": {"anyOf": forms}}

@@ -25,7 +25,12 @@ def init(
         typer.Option("--compose", metavar="FILE", help="The Compose file of your service."),
     ] = None,
     app_service: Annotated[
-        str | None, typer.Option("--app-service", metavar="NAME", help="The service to test.")
+        str | None,
+        typer.Option(
+            "--app-service",
+            metavar="NAME,…",
+            help="The service to test, or the stages of a pipeline. Default: those that use Kafka.",
+        ),
     ] = None,
     app: Annotated[
         str | None,
@@ -40,7 +45,7 @@ def init(
 ) -> None:
     """Write a scenario file for your program, a CI recipe, a night file, or a Kubernetes Role."""
     from harness.cli.night_file import TEMPLATE, write_template
-    from harness.cli.service_scenario import service_scenario
+    from harness.cli.service_scenario import pipeline_scenario
 
     has_others = compose or app_service or kubernetes or agent_image or agent_namespace
     if (ci and (file or app or has_others)) or (app is not None and has_others):
@@ -68,9 +73,10 @@ def init(
         _write_with_schema(file, TEMPLATE.read_text(encoding="utf-8"), "night", context)
         console.say(f"Wrote {file}. Edit it, then run `kafka-chaos nightly {file} --budget 8h`.")
         return
-    if not compose or not app_service:
-        raise UsageError("A scenario file needs both --compose FILE and --app-service NAME.")
-    _write_scenario(file, partial(service_scenario, compose, app_service), context)
+    if not compose:
+        raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
+    names = list(dict.fromkeys(filter(None, map(str.strip, (app_service or "").split(",")))))
+    _write_scenario(file, partial(pipeline_scenario, compose, names), context)
 
 
 def _command_scenario(command: str) -> str:

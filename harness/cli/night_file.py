@@ -1,5 +1,6 @@
 """Reads night.yaml, a nightly campaign's matrix. Its keys are named after the flags of `run`."""
 
+import json
 import math
 from collections.abc import Mapping
 from contextlib import suppress
@@ -10,7 +11,7 @@ from typing import Any
 from harness.campaigns.nightly.run_titles import flag_text
 from harness.campaigns.nightly.user_matrix import Choice, NightMatrix, Written
 from harness.cli.file_kinds import reject_other_kind
-from harness.cli.scenario_file import is_scenario_file, read_scenario_file
+from harness.cli.scenario_file import STAGES, is_scenario_file, read_scenario_file
 from harness.cli.settings import as_given, is_text_setting, setting_for
 from harness.cli.single_values import COMMANDS, QUOTE_RECORD, are_templates, cannot_be_commands
 from harness.configuration.configure import configure
@@ -139,6 +140,8 @@ def _weight(value: object) -> float | None:
 
 def _with_pairs(name: object, value: Any) -> Any:  # noqa: ANN401 (what the file holds)
     """Rewrite the mappings of a KEY=VALUE setting as lists. Keys with = have weights instead."""
+    if name == STAGES:
+        return json.dumps(value, default=str) if isinstance(value, dict) else value
     if not _takes_pairs(str(name)):
         return value
     if isinstance(value, list):

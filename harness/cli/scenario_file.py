@@ -1,6 +1,7 @@
 """Reads and writes scenario files: an experiment's settings and optional steps, in YAML."""
 
 import copy
+import json
 import math
 import os
 import re
@@ -35,6 +36,8 @@ from harness.parsers.duration import parse_duration_s
 FILL_IN = "FILL_IN"
 """`init` writes this where it cannot know a value."""
 
+STAGES = "stages"
+
 _STEPS = "steps"
 _BEFORE_PATH = {
     "compose": "", "app_schema": "", "app_record": "@", "app_topic_schema": "[^=]*=",
@@ -62,6 +65,7 @@ def scenario_flags(scenario: Scenario) -> dict[str, Any]:
     settings, cluster = settings_of(scenario).without(*SCHEDULE_FIELDS, "steps"), scenario.cluster
     unused = () if cluster.kubernetes else KUBERNETES_FIELDS
     flags = write_flags(settings.without(*unused, *([] if numbers(cluster.kafka) else ["kafka"])))
+    flags |= {STAGES: json.loads(flags[STAGES])} if STAGES in flags else {}
     return {name.replace("_", "-"): value for name, value in flags.items() if value != []}
 
 
@@ -170,6 +174,7 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         setting = setting_for(name)
         is_mapping = isinstance(written, dict) and setting is not None and setting.syntax == "pairs"
         value = as_pairs(written) if is_mapping else written
+        value = json.dumps(value, default=str) if name == STAGES and value else value
         entries = value if isinstance(value, list) else [value]
         if any(re.search(rf"\b{FILL_IN}", str(entry)) for entry in entries):
             what = "by the value of" if value == FILL_IN else "in"

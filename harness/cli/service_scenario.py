@@ -1,5 +1,6 @@
 """Drafts the scenario file of a service from what its Compose file shows."""
 
+import json
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -43,9 +44,9 @@ _TOPICS = re.compile(r"(?!\d+$|true$|false$)[^\W_][\w.-]*(, ?[^\W_][\w.-]*)*", r
 
 def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str:
     """Return the file's text, or raise UsageError. It has no variable that may be a secret."""
-    file, folder = _read(paths, name), destination.parent
+    file, folder = _read(paths, [name]), destination.parent
     if undeclared := [other for other, naming in file.undeclared.items() if name in naming]:
-        file = _read(paths, name, undeclared)
+        file = _read(paths, [name], undeclared)
     services, files = file.other_services, [_relative(path, folder) for path in paths]
     lines = [
         f"# Replace each {FILL_IN}, and check each guess. A line that is a comment is optional.",
@@ -65,9 +66,73 @@ def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str
     return "\n".join([*lines, "", *_inputs(name, services, folder), "", *_outputs(name, file), ""])
 
 
-def _read(paths: Sequence[Path], name: str, extra: Sequence[str] = ()) -> ComposeFile:
+def pipeline_scenario(paths: Sequence[Path], names: Sequence[str], destination: Path) -> str:
+    """As `service_scenario`, with a stage for each name or else each service that uses Kafka."""
+    names = names or _kafka_users(_read(paths, []))
+    if len(names) == 1:
+        return service_scenario(paths, names[0], destination)
+    file, folder = _read(paths, names), destination.parent
+    services, files = file.other_services, [_relative(path, folder) for path in paths]
+    lines = [
+        f"# Replace each {FILL_IN}, and check each guess. A line that is a comment is optional.",
+        "# docs/guides/pipelines.md describes the stages.",
+        _line("compose", files if files[1:] else files[0]),
+        *[_line("brokers", 3, "built-in brokers, so that failover is tested")]
+        * bool(file.replaced),
+        "",
+        "# Remove a service that only produces, because the run sends the inputs.",
+        "# The output of a stage may be dump or endpoint, with the setting for it below.",
+        "stages:",
+    ]
+    for name in names:
+        own = [
+            _line("service", name),
+            _topic_line("input", services[name], "input", "the topics that it reads"),
+            _topic_line("output", services[name], "output", "its topics, with any dead letters"),
+        ]
+        lines += [f"  {json.dumps(name)}:", *(f"    {line}" for line in own)]
+    first = min(names, key=lambda name: _is_downstream(name, names, services))
+    hints = (line for name in names for line in _outputs(name, file) if line.startswith("# app-"))
+    guarantee = _line("guarantee", "at-least-once", f"{_GUESS} for the whole path")
+    records = (line for line in _inputs(first, services, folder) if "app-input" not in line)
+    return "\n".join([*lines, "", *records, "", *dict.fromkeys(hints), guarantee, ""])
+
+
+def _kafka_users(file: ComposeFile) -> list[str]:
+    """Return the services that are built here or name topics, and are no job or registry."""
+    services = {**file.other_services, **file.skipped_services}
+    jobs = {
+        name
+        for service in services.values()
+        for name, own in (service.get("depends_on") or {}).items()
+        if "completed" in own["condition"]
+    }
+    brokers = {node.service for node in file.nodes}
+
+    def uses_kafka(service: Service) -> bool:
+        text = " ".join(map(str, (service.get("environment") or {}).values()))
+        named = {*(service.get("depends_on") or {}), *re.findall(r"([\w.-]+):\d+", text)}
+        return bool(_topics(service) or (service.get("build") and named & brokers))
+
+    names = [
+        n for n, s in services.items() if uses_kafka(s) and not (n in jobs or is_registry(n, s))
+    ]
+    if not names:
+        raise UsageError("No service of the file seems to use Kafka: name it with --app-service.")
+    return names
+
+
+def _is_downstream(name: str, names: Sequence[str], services: Services) -> bool:
+    def topics(service: str, role: str) -> set[str]:
+        return {t for v, own in _topics(services[service]).items() if _role(v) == role for t in own}
+
+    return any(topics(name, "input") & topics(other, "output") for other in names)
+
+
+def _read(paths: Sequence[Path], names: Sequence[str], extra: Sequence[str] = ()) -> ComposeFile:
     """Keep the file's own brokers if they can fail over, or cannot be replaced."""
-    read = partial(read_compose_file, *paths, app=AppService(name, 1), extra_services=extra)
+    app = names and AppService(names[0], 1, others=tuple((name, 1) for name in names[1:]))
+    read = partial(read_compose_file, *paths, app=app or None, extra_services=extra)
     try:
         own = read()
     except UsageError:
@@ -145,15 +210,20 @@ def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
     yield _line("guarantee", "at-least-once", f"{_GUESS} or exactly-once")
 
 
-def _topic_line(setting: str, service: Service, role: str, meaning: str) -> str:
-    """Guess from the names of the variables, and show every topic that is not chosen."""
-    topics = {
+def _topics(service: Service) -> dict[str, list[str]]:
+    """Return the topics that a service names, by variable."""
+    return {
         variable: re.split(", ?", value)
         for variable, value in (service.get("environment") or {}).items()
         if "topic" in variable.lower()
         and not (is_secret_name(variable) or _NO_TOPIC.search(variable))
         and _TOPICS.fullmatch(value or "")
     }
+
+
+def _topic_line(setting: str, service: Service, role: str, meaning: str) -> str:
+    """Guess from the names of the variables, and show every topic that is not chosen."""
+    topics = _topics(service)
     roles = {variable: _role(variable) for variable in topics}
     opposite = {t for v in topics if roles[v] not in (role, None) for t in topics[v]}
     own = [v for v in topics if roles[v] == role and opposite.isdisjoint(topics[v])]

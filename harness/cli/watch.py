@@ -36,8 +36,8 @@ def watch_program(
             "--watch deletes topics and groups, so it cannot be used with --bootstrap or "
             "--kubernetes."
         )
-    folders = [Path(file).parent for file in scenario.cluster.compose_files if app.service]
-    files = ProgramFiles(app.command or "", [Path(), *folders], store)
+    folders = [Path(file).parent for file in scenario.cluster.compose_files if app.services]
+    files = ProgramFiles(" ".join(app.commands), [Path(), *folders], store)
     runs, is_first = WarmRuns(master), True
     try:
         while not stop.is_set():

@@ -176,9 +176,24 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
             self._entrances.append(entrance)
         return self._entrances[0]
 
+    def add_entrance(self) -> GatewayEntrance:
+        """Open a further entrance like the first one, with rules of its own."""
+        first = self.open_entrance()
+        has_aliases = any(alias for _, alias in first.listeners())
+        added = first.gateway.open(self._names, is_restricted=True, has_aliases=has_aliases)
+        self._entrances.append(added)
+        return added
+
+    def through(self, entrance: GatewayEntrance | None) -> Self:
+        """Return the cluster as the clients of an entrance see it, or those without any."""
+        view = copy.copy(self)
+        view._entrances = [entrance] if entrance else []
+        return view
+
     def close_entrance(self) -> None:
         while self._entrances:
-            if (entrance := self._entrances.pop()).gateway is not self._gateway:
+            entrance = self._entrances.pop()
+            if entrance.gateway is not self._gateway and not self._entrances:
                 entrance.gateway.close()
             else:
                 with suppress(ClusterBroken):

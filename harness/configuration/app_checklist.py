@@ -72,7 +72,7 @@ def _chosen(
     """Return the steps for `--app-cases`, in the order of the checklist."""
     # A program that runs once may have a fixed port.
     has_family = {
-        "scale": app.instances > 1,
+        "scale": any(each.instances > 1 for each in app.programs),
         "dependency": cluster.get("compose"),
         "endpoint": app.endpoint,
     }

@@ -36,7 +36,8 @@ def with_app_faults(schedule: Schedule, workload: Workload) -> Schedule:
     faults = schedule.faults
     if not any(fault_traits(fault).hits_app for fault in faults):
         faults = (*faults, *APP_FAULTS)
-    kept = tuple(fault for fault in faults if app.instances > 1 or fault != AppScale())
+    may_scale = all(each.instances > 1 for each in app.programs)
+    kept = tuple(fault for fault in faults if may_scale or fault != AppScale())
     return replace(schedule, faults=kept or faults)
 
 
@@ -68,6 +69,20 @@ def check_app(scenario: Scenario) -> None:
         _check_services(scenario, app)
         _check_numbers(scenario)
         _check_lanes(scenario, app)
+        _check_stages(scenario, app)
+
+
+def _check_stages(scenario: Scenario, app: AppSpec) -> None:
+    if scenario.cluster.port and app.stages and app.commands:
+        raise UsageError(
+            "--port cannot be used with stages, because each has the brokers at ports of its own. "
+            "A command must take them from KAFKA_BOOTSTRAP_SERVERS or {bootstrap}."
+        )
+    if app.stages and set(app.services) & set(scenario.cluster.compose_egress):
+        raise UsageError(
+            "--compose-egress cannot name a stage, whose requests the run could then not tell from "
+            "those of the others."
+        )
 
 
 def _check_lanes(scenario: Scenario, app: AppSpec) -> None:
@@ -108,11 +123,11 @@ def _check_calls(scenario: Scenario, app: AppSpec, file: ComposeFile) -> None:
             f"--app-registry names {app.registry_host}, whose schema registry disappears when "
             "--brokers replaces it: add a registry service to the Compose file."
         )
-    started = {*file.other_services, *(() if file.replaced else stubs)} - {app.service}
-    added = re.compile(rf"broker-\d+|{re.escape(app.service or '')}-instance-\d+")
+    started = {*file.other_services, *(() if file.replaced else stubs)} - {*app.services}
+    added = re.compile(rf"broker-\d+|({'|'.join(map(re.escape, app.services))})-instance-\d+")
     for flag, command in _commands(scenario).items():
         for name in exec_targets(command, only_services=True):
-            if name == app.service:
+            if name in app.services:
                 hint = f"Its instances are the services {name}-instance-0 and so on."
             elif name in stubs:
                 hint = "The built-in brokers replace it: use $KAFKA_BOOTSTRAP_SERVERS."
@@ -135,19 +150,20 @@ def _check_outside_registry(scenario: Scenario, host: str) -> None:
 
 def _check_services(scenario: Scenario, app: AppSpec) -> None:
     cluster = cluster_to_start(scenario)
-    if app.service and not cluster.compose:
-        raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
+    if app.services and not cluster.compose:
+        what = "A stage" if app.stages else "--app-service"
+        raise UsageError(f"{what} names a service of a Compose file: add --compose FILE.")
     file = read_compose_cluster(cluster) if cluster.compose else None
     if file:
         _check_calls(scenario, app, file)
     others = file.other_services if file else {}
-    names = [name for name in others if name != app.service]
+    names = [name for name in others if name not in app.services]
     choices = f"the run starts {', '.join(names)}" if names else "the run starts no other service"
     if app.registry and app.registry == app.registry_host and not services_at(app.registry, others):
         raise UsageError(
             f"--app-registry {app.registry} must be a URL or a service, and {choices}."
         )
-    if app.service and app.registry_host and not services_at(app.registry_host, others):
+    if app.services and app.registry_host and not services_at(app.registry_host, others):
         _check_outside_registry(scenario, app.registry_host)
     faults = scheduled_faults(scenario.schedule)
     for fault in (fault for fault in faults if fault_traits(fault).hits_app):
@@ -173,7 +189,7 @@ def _check_fault(fault: Fault, app: AppSpec | None) -> None:
     name, number = describe(fault)["name"], getattr(fault, "instance", None)
     if app is None:
         raise UsageError(f"{name} needs a program to hit: give --app or --app-service.")
-    if app.service and (other := getattr(fault, "instead_for_service", "")):
+    if app.services and (other := getattr(fault, "instead_for_service", "")):
         raise UsageError(f"{name} needs --app. For a service, use {other}.")
-    if number is not None and number >= app.instances:
-        raise UsageError(f"{name}: the instances are 0 to {app.instances - 1}, not {number}.")
+    if number is not None and number >= (count := min(each.instances for each in app.programs)):
+        raise UsageError(f"{name}: the instances are 0 to {count - 1}, not {number}.")

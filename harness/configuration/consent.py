@@ -13,7 +13,7 @@ from harness.core.settings.record import RunSettings
 
 _PREFIXES = (
     "app", "compose", "bootstrap", "kube", "allow_", "agent_image", "image", "client_c",
-    "kafka_dist", "kafka_patch", "upgrade_patch",
+    "kafka_dist", "kafka_patch", "upgrade_patch", "stages",
 )  # fmt: skip
 _OF_FAULTS = ("breaks", "heals", "sees", "patch", "file", "definition")
 

@@ -58,7 +58,13 @@ def untried_cases(scenario: Scenario, app: AppSpec) -> dict[str, tuple[str, str]
 
     steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
     cases = (step.case for step in steps if step.case)
-    return {case.name: why for case in cases if (why := why_untried(case, scenario, app))}
+    untried: dict[str, tuple[str, str]] = {}
+    for case in cases:
+        reasons = [why_untried(case, scenario, each) for each in app.programs]
+        gaps = [each for each in reasons if each and each[0] == "not tried"]
+        if why := next(iter(gaps), all(reasons) and reasons[0]):
+            untried[case.name] = why
+    return untried
 
 
 def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
@@ -76,7 +82,7 @@ def _gaps_of_cases(scenario: Scenario, app: AppSpec) -> list[Gap]:
         for reason, own in by_key(names, lambda name: untried[name][1]).items()
     ]
     # The others apply only to some programs.
-    usual = (None, *(["Produce"] * bool(app.output_topics)))
+    usual = (None, *(["Produce"] * bool(app.written_topics)))
     steps = scenario.schedule.cases if isinstance(scenario.schedule, Checklist) else ()
     needed_s = sum(
         _LEAST_ATTEMPT_S * _LEAST_ERROR_ATTEMPTS

@@ -5,9 +5,12 @@ from typing import Any
 
 from harness.app_records.templates import stored_header
 from harness.configuration.descriptions import hide_fault_passwords
+from harness.core.app.stages import stored_stages
 from harness.core.secrets.commands import hide_passwords
 
-SECRET_FLAGS = ("app", "app_feed", "app_dump", "app_setup", "app_registry", "client_cmd", "faults")
+SECRET_FLAGS = (
+    "app", "stages", "app_feed", "app_dump", "app_setup", "app_registry", "client_cmd", "faults",
+)  # fmt: skip
 """The settings that hold a run's commands."""
 HEADER_FLAGS = ("app_header", "app_topic_header")
 
@@ -20,6 +23,8 @@ def hidden(name: str, value: Any) -> Any:  # noqa: ANN401 (any setting's value)
         parameters = value.get("parameters")
         has_commands = isinstance(parameters, Mapping) and "breaks" in parameters
         return _in_description(value) if has_commands else value
+    if name == "stages" and value is not None:
+        return stored_stages(value)
     if name in HEADER_FLAGS and isinstance(value, list | tuple):
         return type(value)(hidden(name, each) for each in value)
     if not isinstance(value, str):

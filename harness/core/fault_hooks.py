@@ -33,6 +33,9 @@ class FaultHooks:
     uses_aliases: bool = False
     """Whether the clients must see each broker under several aliases, from their start."""
 
+    changes_input: bool = False
+    """Whether it acts on the inputs that the run sends, and so on the first stage of a pipeline."""
+
     replaces_pods: bool = False
     """Whether it deletes its victims' pods, and so their logs unless those are on a volume."""
 

@@ -1,4 +1,7 @@
-"""app.jsonl: the instances, progress and committed offsets of a user's application."""
+"""app.jsonl: the instances, progress and committed offsets of a user's application.
+
+In a pipeline, an event that concerns one stage has its name in `stage`.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -47,6 +50,7 @@ class InstanceChange:
     exit_code: int | None = optional()
     is_expected: bool | None = optional()
     crash: str | None = optional()
+    stage: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,6 +99,7 @@ class AppHang:
     is_uncommitted: bool | None = optional()
     left: str | None = optional()
     ends: Mapping[str, Mapping[int, int]] | None = optional()
+    stage: str | None = optional()
 
     def __str__(self) -> str:
         if self.left:
@@ -126,6 +131,7 @@ class AppCommits:
     group: str
     offsets: Mapping[int, int]
     topic: str | None = optional()
+    stage: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,6 +167,7 @@ class AppSeen:
     event: Literal["seen"] = "seen"
     time_ns: int
     profile: AppProfile
+    stage: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,6 +177,7 @@ class AppMeasured:
     event: Literal["measured"] = "measured"
     time_ns: int
     commit_s: float | None = optional()
+    stage: str | None = optional()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -193,6 +201,7 @@ class AppCase:
         observed: what the run has seen of that in each attempt, by the id of its fault.
         is_imitated: the gateway has imitated its fault on the brokers.
         lane: the lane that has tried it. Unless the outcome is "in lane", the run tried it too.
+        stage: None for a case that is tried once for all stages.
     """
 
     event: Literal["case"] = "case"
@@ -209,6 +218,11 @@ class AppCase:
     observed: Mapping[str, Facts] | None = optional()
     is_imitated: bool | None = optional()
     lane: int | None = optional()
+    stage: str | None = optional()
+
+    @property
+    def label(self) -> str:
+        return case_label(self.name, self.stage)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -357,6 +371,9 @@ AppEvent = (
     | AppCompared
 )
 
+OF_STAGE = (InstanceChange, AppHang, AppCommits, AppSeen, AppMeasured)
+"""The events that each stage has of its own."""
+
 APP_EVENTS = LinesFile[AppEvent](
     "app.jsonl",
     "an event of the application",
@@ -372,6 +389,15 @@ def lane_folders(run: Path) -> dict[int, Path]:
     return {number: run / LANES / str(number) for number in sorted(numbers)}
 
 
+def case_label(name: str, stage: str | None) -> str:
+    return f"{stage}/{name}" if stage else name
+
+
+def program_folder(stage: str | None) -> Path:
+    """Return the folder of a run that has the logs of a program."""
+    return Path("app", stage or "")
+
+
 def stacks_name(hang: int) -> str:
-    """Return the file in the folder `app` that may have the stacks of a hang, counted from 1."""
+    """Return the file in a `program_folder` that may have the stacks of a hang, counted from 1."""
     return f"hang-{hang}.stacks"

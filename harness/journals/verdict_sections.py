@@ -192,7 +192,8 @@ class AppCause(_Section):
 
     `group` has committed past them, and `was_committed` means that it had when the fault hit.
     `missing_from` and `pending_in` are the details of `app-missing`. `own_stop`, `is_partial`,
-    `is_calm`, `is_overwritten` and `is_reset` are as in `harness.core.app.advice.Symptom`.
+    `is_calm`, `is_overwritten` and `is_reset` are as in `harness.core.app.advice.Symptom`. In a
+    pipeline, `stage` has caused them.
     """
 
     anomaly: str
@@ -209,6 +210,7 @@ class AppCause(_Section):
     is_calm: NotRequired[bool]
     is_overwritten: NotRequired[bool]
     is_reset: NotRequired[bool]
+    stage: NotRequired[str]
 
 
 class CaseResult(_Section):
@@ -216,7 +218,8 @@ class CaseResult(_Section):
 
     `state` is passed, failed, not reached, not tried, left out or not applicable. A case whose
     fault on the brokers was imitated has `imitation`, with the number of the program's records that
-    the gateway has acknowledged and `dropped`. `lane` has tried it, if any has.
+    the gateway has acknowledged and `dropped`. `lane` has tried it, if any has. In a pipeline, it
+    was tried on one `stage`, or else once for all.
     """
 
     name: str
@@ -227,6 +230,7 @@ class CaseResult(_Section):
     violations: Mapping[str, int]
     imitation: NotRequired[Mapping[str, int]]
     lane: NotRequired[int]
+    stage: NotRequired[str]
 
 
 class LaneTotals(_Section):
@@ -284,7 +288,8 @@ class AppSection(_Section, total=False):
     """Of the `inputs` that the program had to process, `arrived` are in the `required` outputs.
 
     A row of `latencies` is the start and width of a bin in seconds, and the p50, p95 and p99 of the
-    time from a send to its first output in milliseconds.
+    time from a send to its first output in milliseconds. `stages` counts by name the inputs that
+    `entered` and `left` each stage of a pipeline, and those that it has `lost` and `repeated`.
     """
 
     guarantee: str
@@ -300,6 +305,7 @@ class AppSection(_Section, total=False):
     causes: Sequence[AppCause]
     cases: Sequence[CaseResult]
     lanes: LaneTotals
+    stages: Mapping[str, Mapping[str, int]]
     result: ResultSection
     settings: Mapping[str, Any]
     latencies: Sequence[Sequence[float]]

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field
 from functools import partial
 from typing import Any, Protocol, runtime_checkable
 
-from harness.core.app.model import APP, Application, Program
+from harness.core.app.model import APP, Application, Program, application_in
 from harness.core.cluster import LEASE_MARGIN_S, Broker, Cluster, Lease
 from harness.core.errors import HealFailed, KafkaChaosError, NotInjected, UsageError
 from harness.core.evidence import format_details, sources_of
@@ -82,9 +82,10 @@ class Injector:
 
     `executor` runs injections and heals that the caller must not wait for: a restart takes seconds,
     and a controlled shutdown up to half a minute. `host_of` connects an operation to the run, and
-    `stop` interrupts the operations. `healed` does not count operations and their faults. `app` is
-    the user's program, if the run has one. `wait_limit_s` is that of the `Scenario`. `await_work`
-    waits until each client has made progress or is stuck.
+    `stop` interrupts the operations. `healed` does not count operations and their faults. `apps`
+    are the user's program or the stages of a pipeline, which take each kind of fault in turn.
+    `wait_limit_s` is that of the `Scenario`. `await_work` waits until each client has made progress
+    or is stuck.
     """
 
     cluster: Cluster
@@ -97,11 +98,12 @@ class Injector:
     active: list[Active] = field(default_factory=list)
     healed: int = 0
     host_of: Callable[["Header"], OperationHost] | None = None
-    app: Application | None = None
+    apps: Sequence[Application] = ()
     stop: threading.Event = field(default_factory=threading.Event)
     wait_limit_s: float = math.inf
     await_work: Callable[[], None] = lambda: None
     _healed_ns: int = 0
+    _turns: Counter[str] = field(default_factory=Counter)
     _last_request_fault: Active | None = None
     _hit_counts: dict[tuple[str, str], int] = field(default_factory=dict)
     _counting: threading.Lock = field(default_factory=threading.Lock)
@@ -152,14 +154,15 @@ class Injector:
             return None
         extra_s = _DENSE_WAIT_S if header.dense else fault_hooks(header.fault).extra_lease_s
         # A fault may wait for the commits of a user's program.
-        extra_s += _COMMIT_INTERVALS * ((self.app and self.app.commit_s) or 0)
+        app = self._app_for(header)
+        extra_s += _COMMIT_INTERVALS * ((app and app.commit_s) or 0)
         lease = Lease(
             fault_id=header.fault_id,
             hold_s=header.hold_s,
             limit_s=header.hold_s + self.lease_margin_s + extra_s,
             wait_limit_s=self.wait_limit_s,
         )
-        cluster = self.cluster.leased(lease)
+        cluster = (app.view_of(self.cluster) if app else self.cluster).leased(lease)
         ids = [broker.node_id for broker in victims]
         if fault_traits(header.fault).is_harmless or fault_traits(header.fault).hits_app:
             # The verifier takes victims for unhealthy nodes.
@@ -168,13 +171,13 @@ class Injector:
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
         if header.state:
             cluster.fault_state.update(header.state)
-        if self.app:
-            cluster.fault_state[APP] = self.app
+        if app:
+            cluster.fault_state[APP] = app
         self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
         # Kubernetes and its operator decide how long their part takes.
         is_timed = not header.since_ns and fault_hooks(header.fault).capability != "has_operator"
         self.report(
-            f"fault {header.fault_id}: {brief(header.fault)} on {who(victims)}"
+            f"fault {header.fault_id}: {brief(header.fault)} on {who(victims, app)}"
             + f" for {header.hold_s:g} s" * is_timed
         )
         entry = Active(
@@ -206,6 +209,13 @@ class Injector:
             self.report(f"fault {header.fault_id}: {header.name} not confirmed: {summary}")
         return entry
 
+    def _app_for(self, header: "Header") -> Application | None:
+        apps = [each for each in self.apps if header.stage in (None, each.spec.name)]
+        if fault_hooks(header.fault).changes_input:
+            apps = apps[:1]
+        self._turns[header.name] += 1
+        return apps[(self._turns[header.name] - 1) % len(apps)] if apps else None
+
     def _why_refused(self, header: "Header", victims: Sequence[Broker]) -> str:
         if header.since_ns:
             return ""
@@ -221,7 +231,8 @@ class Injector:
 
     def heal(self, entry: Active) -> Evidence:
         """Heal a fault. It stops counting as active even if this raises HealFailed."""
-        fault_id, what = entry.header.fault_id, f"{entry.header.name} on {who(entry.victims)}"
+        victims = who(entry.victims, application_in(entry.cluster))
+        fault_id, what = entry.header.fault_id, f"{entry.header.name} on {victims}"
         try:
             evidence = entry.header.fault.heal(entry.cluster, entry.victims)
         except Exception as error:
@@ -345,6 +356,7 @@ class Header:
         dense: see `Step`.
         since_ns: when it began, if something else has injected it and the run only follows it.
         state: the first entries of its `fault_state`.
+        stage: the stage of a pipeline at which it is aimed, if that matters.
     """
 
     fault_id: str
@@ -358,6 +370,7 @@ class Header:
     dense: bool = False
     since_ns: int | None = None
     state: Mapping[str, Any] = field(default_factory=dict)
+    stage: str | None = None
 
     @property
     def name(self) -> str:
@@ -418,10 +431,10 @@ def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
     return isinstance(cluster, _TracksChanges) and cluster.has_changed_nothing()
 
 
-def who(brokers: Sequence[Broker]) -> str:
+def who(brokers: Sequence[Broker], app: Application | None = None) -> str:
     """Return "broker 1", "brokers 1, 2" or "the program"."""
     if Program() in brokers:
-        return "the program"
+        return app.spec.title if app else "the program"
     ids = ", ".join(str(broker.node_id) for broker in brokers)
     return f"broker{'s' if len(brokers) > 1 else ''} {ids}"
 

@@ -240,7 +240,7 @@ class ScenarioRun:
         self,
         context: RunContext,
         *other_tasks: Callable[[threading.Event], None],
-        app: Application | None = None,
+        apps: Sequence[Application] = (),
         await_load: Callable[[float], None] | None = None,
         from_s: float = 0.0,
         on_begin: Callable[[Injector], None] = lambda _: None,
@@ -256,13 +256,13 @@ class ScenarioRun:
             steps = tuple(replace(step, at_s=round(step.at_s - from_s, 2)) for step in steps)
         duration_s = self.scenario.duration_s - from_s
         journal = FaultJournal(context.run_dir.path)
-        ending = threading.Event() if app is None else app.stop
+        ending = apps[0].stop if apps else threading.Event()
         injector = Injector(
             cluster=context.cluster,
             journal=journal,
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,
-            app=app,
+            apps=apps,
             stop=ending,
             wait_limit_s=context.wait_limit_s,
         )
@@ -280,7 +280,7 @@ class ScenarioRun:
             limits=limits,
             await_load=await_load,
             # Only one lane may wait for a program.
-            await_pause=await_load if _has_only_operations(steps) and app else context.await_pause,
+            await_pause=await_load if _has_only_operations(steps) and apps else context.await_pause,
             begun=past,
         )
         host_operations(nemesis, steps, context)

@@ -17,6 +17,7 @@ def commands_of(scenario: Scenario) -> list[tuple[str, str]]:
         ("--client-cmd", scenario.client, "command"),
     ]
     values = [(flag, getattr(owner, name, None)) for flag, owner, name in places]
+    values += [("--stages", each.command) for each in getattr(scenario.workload, "pipeline", ())]
     for flag, name in _HEADERS.items():
         values += [(flag, "=".join(header)) for header in getattr(scenario.workload, name, ())]
     return [(flag, value) for flag, value in values if value and isinstance(value, str)]

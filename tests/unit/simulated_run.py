@@ -20,7 +20,7 @@ from harness.core.op import value_of
 from harness.core.verdict import Verdict
 from harness.journals.app import Unreplicated
 from harness.journals.faults import read_faults
-from harness.run.app import commits, ending, evictions, groups, session
+from harness.run.app import commits, ending, evictions, groups, pipeline, session
 from harness.run.app.app_run import run_of
 from harness.run.watcher import Watcher
 from tests.scenarios import scenario_of
@@ -227,7 +227,7 @@ class SimulatedRun:
         monkeypatch.setattr(Watcher, "stop", lambda watcher: self._polls.pop(watcher, None))
 
     def _replace_kafka(self, monkeypatch):
-        relay, real_init = self.relay, session.AppSession.__init__
+        relay, real_init = self.relay, pipeline.Pipeline.__init__
 
         def ends(places, **_):
             times = {"asked_ns": 0, "answered_ns": 0, "leader_epoch": 0}
@@ -240,7 +240,8 @@ class SimulatedRun:
         admin = Mock(group_offsets=lambda *_, **__: dict(relay.committed), high_watermarks=ends)
         admin.addresses = dict
         around = Fake(
-            runtime=relay, endpoint=None, variables={}, used_services=list, own_servers=list,
+            runtime_of=lambda *_: relay, endpoint=None, variables={}, used_services=lambda _: [],
+            own_servers=lambda _: [],
             read_only_registry=None, start_followers=list,
         )  # fmt: skip
         others = Fake(
@@ -248,11 +249,12 @@ class SimulatedRun:
             unreplicated=lambda: Unreplicated(time_ns=0, topics=(), replaced=()),
         )
         for module, name, value in (
-            (session.AppSession, "__init__", init),
+            (pipeline.Pipeline, "__init__", init),
+            (pipeline, "Admin", lambda _: admin),
             (session, "Admin", lambda _: admin),
-            (session, "Surroundings", lambda *_: around),
-            (session, "OtherTopics", lambda *_: others),
-            (session.preparation, "prepare", lambda _, __, formats, *___: formats),
+            (pipeline, "Surroundings", lambda *_: around),
+            (pipeline, "OtherTopics", lambda *_: others),
+            (pipeline.preparation, "prepare", lambda _, __, formats, *___: formats),
             (commits, "group_ids", lambda _: [GROUP] * bool(relay.instances)),
             (groups, "classic_membership", lambda *_: relay.membership()),
             (evictions, "group_members", lambda *_: dict.fromkeys(relay.heard_s, False)),
@@ -270,7 +272,7 @@ class SimulatedRun:
                 spec=self.scenario.cluster, access=None, brokers=brokers, nodes=brokers,
                 lease=lease, leased=leased, fault_state=states[name], has_full_isr=lambda _: True,
                 entrance=self._proxy, open_entrance=lambda: self._proxy,
-                partition_count=lambda _: PARTITIONS,
+                partition_count=lambda _: PARTITIONS, bootstrap="",
             )  # fmt: skip
 
         def start_clients(specs):

@@ -22,6 +22,12 @@ _MAY_BE_STORE = undecided(
     "program. The case dependency-reset shows the same outage without that doubt.",
     source="service_kill in docs/reference/faults.md",
 )
+_BY_STAGE = permitted(
+    "Neither the guarantee of the stage nor that of the pipeline forbids it.",
+    "allowed",
+    source="docs/guides/pipelines.md",
+    by="the stage's guarantee",
+)
 _UNFINISHED = undecided(
     "The run ended while the program was still working, the cluster was unhealthy, or the output "
     "was not read to its end.",
@@ -57,6 +63,7 @@ APPLICATIONS = (
             by="at-most-once",
             given=_AT_MOST_ONCE,
         ),
+        _BY_STAGE,
         _UNFINISHED,
         undecided(
             "They are unconsumed in another topic. For a retry topic, raise --app-stuck-after "
@@ -76,7 +83,7 @@ APPLICATIONS = (
             "durable. If it only delays them, raise --app-stuck-after.",
             source=_SEMANTICS,
         ),
-        kinds=("pending", "unfinished", "output-lost", "vanished", "skipped", "dropped"),
+        kinds=("pending", "unfinished", "output-lost", "vanished", "skipped", "dropped", "allowed"),
     ),
     rule_set(
         "app-stuck",
@@ -122,6 +129,7 @@ APPLICATIONS = (
             by="at-least-once",
             given=_AT_LEAST_ONCE,
         ),
+        _BY_STAGE,
         undecided(
             "The baseline does not show whether these outputs exclude each other. If one only "
             "gets copies, leave it out of --app-require.",
@@ -134,7 +142,7 @@ APPLICATIONS = (
             "The guarantee allows one output per input, even after a crash or a retry.",
             source=_SEMANTICS,
         ),
-        kinds=("", "divided", "undivided"),
+        kinds=("", "divided", "undivided", "allowed"),
     ),
     rule_set(
         "app-result",

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from harness.core.app.model import Guarantee
+from harness.core.app.stages import Guarantee
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.version import FIRST_RENEWED_EPOCHS, numbers

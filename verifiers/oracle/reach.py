@@ -111,8 +111,8 @@ WITHOUT_EVENT: Mapping[str, Mapping[str, tuple[str, ...]]] = {
         "nonmonotonic-poll": ("subscribing in a group",),
         "poll-skip": ("subscribing in a group",),
         "consume-repeat": ("at-least-once processing",),
-        "app-missing": ("at-most-once",),
-        "app-duplicate": ("at-least-once",),
+        "app-missing": ("at-most-once", "the stage's guarantee"),
+        "app-duplicate": ("at-least-once", "the stage's guarantee"),
         "app-result": ("at-least-once",),
     },
     "It is no violation, and the incomplete final read makes the verdict UNKNOWN.": {

@@ -11,7 +11,7 @@ from harness.core.app.queries import RESULT, WRONG_SUMS
 from harness.core.fault import describe
 from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
-from harness.journals.app import STOPPED, AppHang
+from harness.journals.app import STOPPED, AppHang, case_label
 from harness.journals.comparison import row_lines
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, CaseResult, DifferentRow
@@ -65,6 +65,10 @@ def cases(record: RunRecord) -> Sequence[CaseResult]:
     return record.report.app.get("cases", ())
 
 
+def label(case: CaseResult) -> str:
+    return case_label(case["name"], case.get("stage"))
+
+
 def tally(record: RunRecord) -> str:
     """Return the end of the headline, which counts the cases that apply; empty without any."""
     counts = Counter(case["state"] for case in cases(record))
@@ -74,7 +78,7 @@ def tally(record: RunRecord) -> str:
 
 def detail(record: RunRecord, case: CaseResult) -> str:
     """Return the violations of a case, or else why it has no result."""
-    text = _effects(record, _causes_in(record, case), case["name"]) or case["reason"]
+    text = _effects(record, _causes_in(record, case), label(case)) or case["reason"]
     imitation = f"imitated{_dropped(case)}" if "imitation" in case else ""
     lane = f"in lane {case['lane']}" if "lane" in case and not (text or case["faults"]) else ""
     return "; ".join(filter(None, (text, imitation, lane)))
@@ -82,7 +86,7 @@ def detail(record: RunRecord, case: CaseResult) -> str:
 
 def imitated(record: RunRecord) -> list[str]:
     """Return a sentence that names the cases whose fault on the brokers was imitated, if any."""
-    names = [case["name"] + _dropped(case) for case in cases(record) if "imitation" in case]
+    names = [label(case) + _dropped(case) for case in cases(record) if "imitation" in case]
     return [f"Imitated by the gateway, without touching a broker: {', '.join(names)}."] * bool(
         names
     )
@@ -103,6 +107,15 @@ def _causes_in(record: RunRecord, case: CaseResult) -> list[AppCause]:
 
 
 def _effects(record: RunRecord, causes: Sequence[AppCause], case: str = "") -> str:
+    """A stage is named unless the label of the case has it."""
+    return ", ".join(
+        _effects_of(record, own, case)
+        + f" by the stage {stage}" * (stage not in ("", case.rpartition("/")[0]))
+        for stage, own in by_key(causes, lambda cause: cause.get("stage", "")).items()
+    )
+
+
+def _effects_of(record: RunRecord, causes: Sequence[AppCause], case: str) -> str:
     counts = Counter[str]()
     for cause in causes:
         has_own_text = cause["anomaly"] == RESULT or cause["kind"] in ("hung", "vanished")
@@ -116,7 +129,7 @@ def _hangs_since(record: RunRecord, case: str) -> list[AppHang]:
     """Return the hangs that ended after a case had begun, or all of them."""
     if record.app is None:
         return []
-    from_ns = next((each.from_ns for each in record.app.cases if each.name == case), 0)
+    from_ns = next((each.from_ns for each in record.app.cases if each.label == case), 0)
     return [hang for hang in record.app.hangs if hang.time_ns > from_ns]
 
 
@@ -147,7 +160,7 @@ def explanation(record: RunRecord, *, has_rows: bool = True) -> list[Reason]:
         reasons.append(Reason(text, general_advice(record, rest)))
     if has_rows:
         reasons = [*with_rows(record, reasons), *map(Reason, unconfirmed(record))]
-    again = _again(record, [*(case["name"] for case in failed), *dict(_unconfirmed(record))])
+    again = _again(record, [*map(label, failed), *dict(_unconfirmed(record))])
     return [*reasons[:-1], *(replace(last, again=again) for last in reasons[-1:])]
 
 
@@ -172,7 +185,7 @@ def wrong_rows(record: RunRecord) -> Sequence[DifferentRow]:
 
 def example_rows(record: RunRecord, finding: AnomalyFinding) -> list[dict[str, str]]:
     """Return the examples of `app-result` as rows, each with the name of its `case`."""
-    names = {fault_id: case["name"] for case in cases(record) for fault_id in case["faults"]}
+    names = {fault_id: label(case) for case in cases(record) for fault_id in case["faults"]}
     return [
         {
             **each.detail,
@@ -186,7 +199,7 @@ def example_rows(record: RunRecord, finding: AnomalyFinding) -> list[dict[str, s
 def explain(record: RunRecord, case: CaseResult) -> Reason:
     """Return the explanation of one failed case."""
     failure = _failure(record, case, _advice_in(record, case))
-    return replace(failure, again=_again(record, [case["name"]]))
+    return replace(failure, again=_again(record, [label(case)]))
 
 
 def unexplained(record: RunRecord, causes: Sequence[AppCause]) -> list[AppCause]:
@@ -214,8 +227,8 @@ def _failure(record: RunRecord, case: CaseResult, advice: tuple[str, ...]) -> Re
         for stop, when in _OWN_STOPS.items()
         if (count := sum(cause["count"] for cause in causes if cause.get("own_stop") == stop))
     )
-    text = f"Case {case['name']} failed: {detail(record, case)} when {case['what']}."
-    return Reason(text, (*stops, *advice), case["name"])
+    text = f"Case {label(case)} failed: {detail(record, case)} when {case['what']}."
+    return Reason(text, (*stops, *advice), label(case))
 
 
 def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
@@ -224,32 +237,48 @@ def _unconfirmed(record: RunRecord) -> Iterator[tuple[str, str]]:
         if result["state"] == "not reached" and case.suspected:
             counts = case.suspected.items()
             seen = (_effect(name, count) for name, count in counts)
-            yield case.name, f"the run saw {', '.join(seen)}"
+            yield case.label, f"the run saw {', '.join(seen)}"
         elif result["state"] == "not reached" and case.faults and case.reason == STOPPED:
-            yield case.name, case.reason
+            yield case.label, case.reason
 
 
 def _again(record: RunRecord, names: Sequence[str]) -> tuple[str, str] | None:
-    label = "this case alone" if len(names) == 1 else "these cases alone"
-    flags = f"--app-cases {','.join(names)}"
+    text = "this case alone" if len(names) == 1 else "these cases alone"
+    parts = [name.rpartition("/") for name in names]
+    flags = f"--app-cases {','.join(dict.fromkeys(name for _, _, name in parts))}"
+    if stages := dict.fromkeys(stage for stage, _, _ in parts if stage):
+        flags += f" --app-stage {','.join(stages)}"
     flags += " --app-lanes 1" * bool(names[1:] and record.app and record.app.spec.lanes != 1)
-    return (label, f"{record.command} {flags}") if names and record.command else None
+    return (text, f"{record.command} {flags}") if names and record.command else None
 
 
 def _advice_in(record: RunRecord, case: CaseResult) -> tuple[str, ...]:
     own = CASES[case["name"]].advice if case["name"] in CASES else ()
-    return _advice(record, _causes_in(record, case), own, case["name"])
+    return _advice(record, _causes_in(record, case), own, label(case))
 
 
 def _advice(
     record: RunRecord, causes: Sequence[AppCause], of_case: Sequence[Advice] = (), case: str = ""
 ) -> tuple[str, ...]:
+    """Return the advice for each stage. That of a case is only for a stage that it has hit."""
+    aimed_at = case.rpartition("/")[0]
+    return tuple(
+        f"{stage}: {line}" if stage and stage != aimed_at else line
+        for stage, own in by_key(causes, lambda cause: cause.get("stage", "")).items()
+        for line in _advice_for(record, own, of_case if aimed_at in ("", stage) else (), case)
+    )
+
+
+def _advice_for(
+    record: RunRecord, causes: Sequence[AppCause], of_case: Sequence[Advice], case: str
+) -> tuple[str, ...]:
     """Return the advice for the largest group of each anomaly, and for the run's own stops."""
     if record.app is None:
         return ()
     calm = {cause["anomaly"] for cause in _forbidden(record) if cause.get("is_calm")}
+    app = record.app.of_stage(causes[0].get("stage"))
     seen = Symptom(
-        anomaly="", spec=record.app.spec, profile=record.app.profile,
+        anomaly="", spec=app.spec, profile=app.profile,
         reads_from_start=record.report.app.get("reads_from_start", False),
     )  # fmt: skip
     advice, hangs = [], _hangs_since(record, case)[: 1 if case else None]
@@ -280,10 +309,15 @@ def _kind_of(largest: AppCause, causes: Sequence[AppCause]) -> str:
 def by_state(record: RunRecord) -> list[str]:
     """Return a line for each state, with the reason for the cases that should have had a result."""
 
-    def label(case: CaseResult) -> str:
+    def state(case: CaseResult) -> str:
         has_reason = case["state"] in ("not reached", "not tried")
         return f"{case['state']} ({case['reason']})" if has_reason else case["state"]
 
     ordered = sorted(cases(record), key=lambda case: STATES.index(case["state"]))
-    groups = by_key(ordered, label).items()
-    return [f"{text}: {', '.join(case['name'] for case in own)}" for text, own in groups]
+    # The report lists those that do not apply to a stage.
+    listed = (case for case in ordered if "stage" not in case or case["state"] != "not applicable")
+    groups = by_key(listed, lambda case: (state(case), case.get("stage"))).items()
+    return [
+        f"{text}{f' on {stage}' if stage else ''}: {', '.join(case['name'] for case in own)}"
+        for (text, stage), own in groups
+    ]

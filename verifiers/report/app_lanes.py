@@ -2,12 +2,11 @@
 
 from collections.abc import Iterator
 from itertools import pairwise
-from operator import attrgetter
 
 from harness.core.support.grouping import by_key
 from harness.journals.lanes import TimeBin
 from verifiers.report import units
-from verifiers.report.app_checklist import cases, detail
+from verifiers.report.app_checklist import cases, detail, label
 from verifiers.report.model import Lag, Lanes, RunRecord
 from verifiers.report.quantity_lanes import lag_lane, latency_lane
 from verifiers.report.svg import RIGHT, Drawing, Label, TimeAxis, box, path, text_width, tiers
@@ -50,27 +49,27 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
         if from_s is not None and to_s is not None:
             spans.append((axis.x(from_s), axis.x(max(from_s, to_s)), result))
     failed = [span for span in spans if span[2]["state"] == "failed"]
-    widths = [text_width(f"{result['name']} failed") for _, _, result in failed]
+    widths = [text_width(f"{label(result)} failed") for _, _, result in failed]
     rows = tiers([(x0 - w, x1 + w) for (x0, x1, _), w in zip(failed, widths, strict=True)])
     lane = Drawing(
         name="cases", note=f"{len(failed)} of {len(spans)} failed",
         height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)), described="the cases in turn",
     )  # fmt: skip
     for x0, x1, result in spans:
-        title = " ".join([f"{result['name']}: {result['state']}.", detail(record, result)])
+        title = " ".join([f"{label(result)}: {result['state']}.", detail(record, result)])
         kind = "extent forbidden" if result["state"] == "failed" else "phase p1"
         lane.stretched.append(path(kind, [box(x0, x1, 2, 16)], units.visible(title.strip())))
         if result["state"] != "failed":
-            label = Label(text=result["name"], x0=x0, x1=x1, y=13.5, kind="small")
-            lane.placed.append(label.markup(keep_hidden=True))
+            name = Label(text=label(result), x0=x0, x1=x1, y=13.5, kind="small")
+            lane.placed.append(name.markup(keep_hidden=True))
     for (x0, x1, result), row in zip(failed, rows, strict=True):
         y = 20 + _ROW * row
         lane.stretched.append(path("extent forbidden", [box(x0, x1, y + 4, 4)]))
-        label = Label(
-            text=f"{result['name']} failed", x0=x0, x1=x1, y=y + 10, limit=RIGHT - 2, inside=False,
+        name = Label(
+            text=f"{label(result)} failed", x0=x0, x1=x1, y=y + 10, limit=RIGHT - 2, inside=False,
             before=True,
         )  # fmt: skip
-        lane.placed.append(label.markup(keep_hidden=True))
+        lane.placed.append(name.markup(keep_hidden=True))
     return lane
 
 
@@ -92,14 +91,14 @@ def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Draw
 
 
 def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
-    by_instance = by_key(app.changes, attrgetter("instance"))
+    by_instance = by_key(app.changes, lambda each: f"{each.stage or ''} {each.instance}".strip())
     lane = Drawing(
         name="instances",
         note="a gap means that it is down",
         height=max(28.0, 4.0 + _ROW * len(by_instance)),
         described="when each instance of the program was running or frozen",
     )
-    for row, number in enumerate(sorted(by_instance)):
+    for row, number in enumerate(by_instance):
         changes, y = by_instance[number], 3 + _ROW * row
         times_s = [record.at_s(change.time_ns) or 0.0 for change in changes]
         for change, (from_s, to_s) in zip(changes, pairwise([*times_s, axis.to_s]), strict=True):
@@ -109,9 +108,9 @@ def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawin
                 kind = "member" if state == "running" else "member idle"
                 is_few = len(changes) < _MAX_TITLES
                 lane.stretched.append(path(kind, [box(x0, x1, y, 12)], title if is_few else ""))
-                text = str(number) if state == "running" else f"{number} {state}"
-                label = Label(text=text, x0=x0, x1=x1, y=y + 9.5, kind="small")
-                lane.placed.append(label.markup(keep_hidden=is_few))
+                text = number if state == "running" else f"{number} {state}"
+                name = Label(text=text, x0=x0, x1=x1, y=y + 9.5, kind="small")
+                lane.placed.append(name.markup(keep_hidden=is_few))
     return lane
 
 

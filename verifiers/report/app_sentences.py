@@ -5,7 +5,7 @@ from collections import Counter
 from harness.core.app.model import EXPIRED, FEED, AppSpec
 from harness.core.app.outputs import output_text, rule_text
 from harness.core.app.queries import RESULT
-from harness.journals.app import LANES
+from harness.journals.app import LANES, program_folder
 from harness.journals.output_checks import check_line
 from harness.journals.verdict import AnomalyFinding
 from harness.journals.verdict_sections import AppCause, AppSection
@@ -17,7 +17,9 @@ from verifiers.report.app_checklist import (
     general_advice,
     unexplained,
 )
+from verifiers.report.app_stages import blame
 from verifiers.report.model import RunRecord
+from verifiers.verdict.app_cases import has_kind
 
 _OF_INPUTS = {
     "app-missing": "never reached {outputs}",
@@ -39,6 +41,11 @@ _MANY_CASES, _SLOW_NS = 10, 180 * 10**9
 
 def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     """Describe a forbidden anomaly of the program in one sentence; empty for any other."""
+    text = _lead(record, name, finding)
+    return text and text + blame(_causes_of(record, name, finding.by_ruling()[0]))
+
+
+def _lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     if record.app and (hangs := finding.kinds.get("hung")):
         times = f" {hangs:,} times" * (hangs > 1)
         inputs = units.counted(finding.count - hangs, "input")
@@ -48,7 +55,7 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
         return f"{who} stopped {work}{times}, without exiting{left}."
     if record.app and name == "app-crash":
         first, times = record.app.crashes[0], f" {finding.count:,} times" * (finding.count > 1)
-        log = f"app/instance-{first.instance}.log"
+        log = program_folder(first.stage) / f"instance-{first.instance}.log"
         return units.visible(f"The program crashed{times}: {first.crash} ({log}).", 400)
     if record.app and name == RESULT:
         result, inputs = (
@@ -64,9 +71,10 @@ def lead(record: RunRecord, name: str, finding: AnomalyFinding) -> str:
     spec = record.app.spec
     lacking = {cause.get("missing_from") for cause in _causes_of(record, name, finding)}
     outputs = "every required output" if len(lacking) > 1 else next(iter(lacking), None)
+    is_inside = name == "app-duplicate" and spec.links and not record.report.app.get("repeated")
     is_vanished = list(finding.kinds) == ["vanished"]
     what = ("vanished from {outputs}" if is_vanished else _OF_INPUTS[name]).format(
-        outputs=outputs or spec.output_names
+        outputs=outputs or ("the output of a stage" if is_inside else spec.output_names)
     )
     # A program may also repeat the inputs from before it was ready.
     total = max(finding.count, record.report.app.get("inputs", 0))
@@ -132,7 +140,7 @@ def causes(record: RunRecord, *, has_rows: bool = True) -> list[Reason]:
 
 def _causes_of(record: RunRecord, name: str, finding: AnomalyFinding) -> list[AppCause]:
     every = record.report.app.get("causes", ())
-    return [cause for cause in every if cause["anomaly"] == name and cause["kind"] in finding.kinds]
+    return [cause for cause in every if cause["anomaly"] == name and has_kind(cause, finding.kinds)]
 
 
 def notes(record: RunRecord) -> list[str]:
@@ -223,6 +231,7 @@ def _cause(cause: AppCause, *, is_only: bool) -> str:
     if cause["anomaly"] == "app-crash":
         subject = "An instance crashed, and was restarted"
     subject = subject or f"Group {cause['group']} committed past {them}"
+    subject = f"Stage {stage}: {subject}" if (stage := cause.get("stage")) else subject
     return f"{subject}. Nearest fault: {fault}." if fault else f"{subject}, with no fault nearby."
 
 
@@ -231,9 +240,10 @@ def contract(record: RunRecord) -> str:
     if record.app is None:
         return ""
     spec, terms = record.app.spec, record.contract
+    program = f"{len(spec.stages)} stages" if spec.stages else f"program: {record.app.profile}"
     return units.visible(
         f"{spec.guarantee}{', ordered by key' if spec.ordered else ''} · "
-        f"program: {record.app.profile} · topics: replication {terms.get('replication_factor')}, "
+        f"{program} · topics: replication {terms.get('replication_factor')}, "
         f"min.insync.replicas={terms.get('min_isr')}"
         f"{', unclean election on' if terms.get('unclean_election') else ''}",
         600,

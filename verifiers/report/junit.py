@@ -87,7 +87,7 @@ def _verdict_case(record: RunRecord) -> TestCase:
 
 
 def _checklist_case(record: RunRecord, result: CaseResult) -> TestCase:
-    case, state = TestCase(result["name"], "kafka-chaos.case"), result["state"]
+    case, state = TestCase(app_checklist.label(result), "kafka-chaos.case"), result["state"]
     text = units.visible(f"{state}: {app_checklist.detail(record, result) or result['what']}", 4000)
     if state == "failed":
         case.result = [Failure(text, state)]

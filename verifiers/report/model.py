@@ -260,7 +260,8 @@ class RunRecord:
     def program(self) -> str:
         """The command or the service that was tested; empty without one."""
         spec = self.app and self.app.spec
-        return (spec.command or f"the service {spec.service}") if spec else ""
+        programs = spec.programs if spec else ()
+        return " | ".join(each.command or f"the service {each.service}" for each in programs)
 
     @property
     def min_isr(self) -> int | None:

@@ -18,6 +18,7 @@ from verifiers.facts.situations.situation import SITUATIONS
 from verifiers.report import (
     app_checklist,
     app_sentences,
+    app_stages,
     disks,
     interval_lanes,
     log_plots,
@@ -78,6 +79,7 @@ def render(record: RunRecord) -> str:
         cases=[(case, app_checklist.detail(record, case)) for case in app_checklist.cases(record)],
         errors=error_rows(record.report.error_table),
         error_line=error_line(record.report.error_table),
+        stages=app_stages.boxes(record),
         app_notes=app_sentences.notes(record),
         reasons=reasons,
         doubts=doubts,

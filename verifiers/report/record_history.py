@@ -139,7 +139,7 @@ def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[_Entry]:
         name, place = output_text([row["topic"]]), _position(row)
         what = f"the final read of {name} has it" if row["is_final"] else f"{name} gets it"
         what = "the dump no longer has it" if row["topic"] == VANISHED else what
-        yield row["time_ns"], "output", what + place * (row["topic"] in app.spec.output_topics)
+        yield row["time_ns"], "output", what + place * (row["topic"] in app.spec.written_topics)
     kept_in = {row["topic"] for row in own if row["is_final"]}
     for names in record.report.app.get("required", [app.spec.outputs]):
         if app.read and app.is_read and kept_in.isdisjoint(names):
@@ -151,7 +151,11 @@ def _of_app(record: RunRecord, example: ViolationExample) -> Iterator[_Entry]:
     if (
         partition is not None
         and offset is not None
-        and (commit := app.commit_past(str(example.topic), partition, offset))
+        and (
+            commit := app.of_stage(example.detail.get("stage")).commit_past(
+                str(example.topic), partition, offset
+            )
+        )
     ):
         place = f"offset {commit.offsets[partition]:,} of partition {partition}"
         yield commit.time_ns, "program", f"group {commit.group} is seen to have committed {place}"

@@ -8,10 +8,10 @@ from harness.core.app.model import is_app_anomaly
 from harness.core.app.queries import RESULT
 from harness.core.support.grouping import by_key
 from harness.core.verdict import Verdict
-from harness.journals.app import stacks_name
+from harness.journals.app import program_folder, stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
 from harness.markdown import code, escape
-from verifiers.report import app_checklist, app_sentences, sentences, units
+from verifiers.report import app_checklist, app_sentences, app_stages, sentences, units
 from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import invariants_line
@@ -36,6 +36,7 @@ def console_lines(record: RunRecord) -> list[str]:
             else []
         ),
         *(f"  {line}" for line in sentences.not_checked(record)),
+        *(f"  {box.line}" for box in app_stages.boxes(record)),
         *(f"  {line}" for reason in app_sentences.causes(record) for line in reason.lines),
         *(
             f"  {line}"
@@ -88,8 +89,9 @@ def _stacks(record: RunRecord) -> list[str]:
     """Name the files with the stacks of stuck clients, or of a stuck program."""
     stuck = record.report.anomalies.get("client-stuck")
     files = [example.detail["stacks"] for example in stuck.examples] if stuck else []
-    hangs = range(1, len(record.app.hangs) + 1) if record.app else ()
-    files += [f for f in (f"app/{stacks_name(n)}" for n in hangs) if (record.folder / f).is_file()]
+    hangs = enumerate(record.app.hangs if record.app else (), 1)
+    names = (str(program_folder(hang.stage) / stacks_name(number)) for number, hang in hangs)
+    files += [name for name in names if (record.folder / name).is_file()]
     return [f"stacks: {', '.join(_truncated(files, 4, 'files', ''))}"] if files else []
 
 
@@ -139,6 +141,7 @@ def markdown(record: RunRecord) -> str:
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
         *sentences.not_checked(record),
+        *(box.line for box in app_stages.boxes(record)),
         *app_checklist.imitated(record),
         *error_line(report.error_table),
         " ".join([*app_sentences.notes(record), rest.strip()]),

@@ -1,7 +1,7 @@
 """What a run recorded about the user's application, apart from its inputs and outputs."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TypeVar
 
@@ -9,6 +9,7 @@ from harness.core.app.model import AppSpec
 from harness.core.app.traffic import AppProfile
 from harness.journals.app import (
     APP_EVENTS,
+    OF_STAGE,
     AppAwaited,
     AppBaseline,
     AppCase,
@@ -40,7 +41,10 @@ _SAMPLE_NS = 1_000_000_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AppRecord:
-    """The lines of app.jsonl. A single one is None if the run ended before it was written."""
+    """The lines of app.jsonl. A single one is None if the run ended before it was written.
+
+    The `stages` of a pipeline each have their own lines, and those of the whole path.
+    """
 
     spec: AppSpec
     changes: Sequence[InstanceChange] = ()
@@ -60,13 +64,18 @@ class AppRecord:
     unreplicated: Unreplicated | None = None
     comparisons: Sequence[AppCompared] = ()
     lanes: LanesEnded | None = None
+    stages: Mapping[str, "AppRecord"] = field(default_factory=dict)
 
     @classmethod
     def of(cls, spec: AppSpec, events: Sequence[AppEvent]) -> "AppRecord":
         def every(kind: type[_Event]) -> list[_Event]:
             return [event for event in events if isinstance(event, kind)]
 
+        def of_stage(name: str) -> list[AppEvent]:
+            return [e for e in events if not isinstance(e, OF_STAGE) or e.stage == name]
+
         return cls(
+            stages={s.name: cls.of(s, of_stage(s.name)) for s in spec.programs if spec.stages},
             spec=spec,
             changes=every(InstanceChange),
             progress=every(AppProgress),
@@ -86,6 +95,14 @@ class AppRecord:
             comparisons=every(AppCompared),
             lanes=next(iter(every(LanesEnded)), None),
         )
+
+    @property
+    def programs(self) -> list["AppRecord"]:
+        return list(self.stages.values()) or [self]
+
+    def of_stage(self, name: str | None) -> "AppRecord":
+        """Return the record of a stage, or else the whole."""
+        return self.stages.get(name or "", self)
 
     @property
     def is_read(self) -> bool:

@@ -22,15 +22,15 @@ def _checked(case: AppCase, run: RunInput) -> AppCase:
     )
     if not (is_judged and case.need and run.app):
         return case
-    observed = case.observed or {}
+    observed, app = case.observed or {}, run.app.of_stage(case.stage)
     evidence = CaseEvidence(
         attempts=[
             {**fault.details("inject"), **fault.details("heal"), **observed[fault.id]}
             for fault in run.journal
             if fault.id in observed
         ],
-        commit_s=run.app.measured.commit_s if run.app.measured else None,
-        uses_offsets=uses_offsets(run.app.profile, has_committed=bool(run.app.commits)),
+        commit_s=app.measured.commit_s if app.measured else None,
+        uses_offsets=uses_offsets(app.profile, has_committed=bool(app.commits)),
     )
     lacks = [each for part in case.parts or [""] for each in lacking(case.need, evidence, part)]
     return replace(case, outcome="not reached", reason=lacks[0]) if lacks else case

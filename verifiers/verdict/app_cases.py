@@ -23,6 +23,8 @@ def with_cases(
         for c in cases
     ]
     for case, result in zip(cases, results, strict=True):
+        if case.stage:
+            result["stage"] = case.stage
         if case.lane:
             result["lane"] = case.lane
         if case.is_imitated:
@@ -41,11 +43,11 @@ def ruled(
         for cause in section.get("causes", ())
         if (finding := findings.get(cause["anomaly"]))
         for part in finding.by_ruling()
-        if part.ruling == ruling and _has_kind(cause, part.kinds)
+        if part.ruling == ruling and has_kind(cause, part.kinds)
     ]
 
 
-def _has_kind(cause: AppCause, kinds: Collection[str]) -> bool:
+def has_kind(cause: AppCause, kinds: Collection[str]) -> bool:
     if not cause["kind"] and cause["anomaly"] in ("app-stuck", "app-phantom"):
         # Their checkers choose the kind of an input. A hang has its kind from the start.
         return not set(kinds) <= {"hung", "probed", "unconfirmed"}

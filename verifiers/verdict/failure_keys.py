@@ -17,10 +17,10 @@ _WORDS = 4
 def failure_key(anomaly: str, violation: ViolationExample) -> str:
     """Return a frozen key without ids or line numbers.
 
-    It is empty only for other anomalies, because an id without a key accepts every failure.
+    An id without a key accepts every failure. Other anomalies have one only in a pipeline.
     """
     if anomaly not in _OF_NODES:
-        return ""
+        return f"stage {stage}" if (stage := violation.detail.get("stage")) else ""
     detail = violation.detail
     if stacks := detail.get("stacks"):
         return "; ".join(sorted(stacks.split("; ")))

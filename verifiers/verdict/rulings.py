@@ -3,6 +3,8 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
+from harness.core.app.model import AppSpec
+from harness.core.app.stages import Guarantee
 from harness.core.coordinators import OFFSETS_TOPIC, SHARE_TOPIC, TRANSACTIONS_TOPIC
 from verifiers.checks.execution import CheckResults, Group
 from verifiers.facts.timeline.late_requests import delivered_late
@@ -35,8 +37,13 @@ def circumstances_of(
         offsets_topic=internal.get(OFFSETS_TOPIC, InternalTopic()),
         transactions_topic=internal.get(TRANSACTIONS_TOPIC, InternalTopic()),
         share_topic=internal.get(SHARE_TOPIC, InternalTopic()),
-        guarantee=run.app.spec.guarantee if run.app else None,
+        guarantee=_guarantee(run.app.spec) if run.app else None,
     )
+
+
+def _guarantee(spec: AppSpec) -> Guarantee:
+    """What the guarantees of a pipeline permit has a kind of its own, so no other kind is."""
+    return "exactly-once" if spec.stages and not spec.queries else spec.guarantee
 
 
 def rule_at_the_time(

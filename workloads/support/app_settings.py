@@ -36,10 +36,10 @@ from harness.core.app.model import (
     MAX_LANES,
     STUCK_AFTER_S,
     AppSpec,
-    Guarantee,
 )
 from harness.core.app.outputs import parse_rule
 from harness.core.app.queries import Queries, table_name
+from harness.core.app.stages import MAX_INSTANCES, Guarantee, Stage, parse_stages, stored_stages
 from harness.core.errors import UsageError
 from harness.core.secrets.commands import hide_passwords
 from harness.core.settings.declaration import setting
@@ -49,7 +49,6 @@ from workloads.support.load import Load
 Names = str | tuple[str, ...] | None
 Pairs = tuple[tuple[str, str], ...] | Mapping[str, str]
 
-_MAX_INSTANCES = 16
 _MAX_INPUTS = 8
 _TOPIC = re.compile(r"(?!\.\.?$|__)[A-Za-z0-9._-]{1,249}")
 _URL = re.compile(r"https?://\S+")
@@ -75,6 +74,12 @@ class AppSettings(Load):
     app_service: str | None = setting(
         None, "Instead of --app, a service of the --compose file.", "NAME"
     )
+    stages: str | Mapping[str, Mapping[str, object]] | None = setting(
+        None,
+        "Instead of one program, a pipeline of several; see docs/guides/pipelines.md.",
+        "JSON",
+    )
+    app_stage: Names = setting(None, "Try the cases only on these stages.", "NAME,…")
     app_instances: int = setting(2, "Number of instances of the program.")
     app_input: Names = setting(None, "The topics that the program reads.", "TOPIC,…")
     app_feed: str | None = setting(
@@ -208,7 +213,7 @@ class AppSettings(Load):
     )
 
     def __post_init__(self) -> None:
-        self.reject_beyond(app_instances=(1, _MAX_INSTANCES), partitions=(1, KEYS))
+        self.reject_beyond(app_instances=(1, MAX_INSTANCES), partitions=(1, KEYS))
         self.reject_unlisted(guarantee=get_args(Guarantee))
         if self.rate_per_s <= 0:
             raise UsageError("An application needs a --rate above 0 records/s.")
@@ -220,15 +225,18 @@ class AppSettings(Load):
                 raise UsageError(f"--app-{flag} must be above 0 s.")
         if self.record_size_bytes != Load().record_size_bytes:
             raise UsageError("--app-record determines the size of an input: omit --record-size.")
-        for name in (*self.output_topics, *self.input_topics):
+        object.__setattr__(
+            self, "stages", None if self.stages is None else stored_stages(self.stages)
+        )
+        for name in (*self.written_topics, *self.input_topics):
             if not _TOPIC.fullmatch(name):
                 raise UsageError(f"{name!r} is not a name that a run can give to a topic.")
         _addresses(self.app_may_reach)
         _lanes(self.app_lanes)
         for name, value in self._plain_values().items():
             object.__setattr__(self, name, value)
-        if self.app_input or self.app_feed:
-            first = (*_names(self.app_input), *self.output_topics, _NO_TOPIC)[0]
+        if self._sources or self.app_feed:
+            first = (*self._sources, *self.written_topics, _NO_TOPIC)[0]
             object.__setattr__(self, "topic", first)
 
     def _plain_values(self) -> dict[str, object]:
@@ -243,6 +251,7 @@ class AppSettings(Load):
             "app_endpoint_status",
             "app_may_reach",
             "app_may_read",
+            "app_stage",
         )
         pairs: dict[str, Callable[[str, str], str]] = {
             "app_header": stored_header, "app_topic_header": stored_header,
@@ -265,12 +274,35 @@ class AppSettings(Load):
         }
 
     @property
+    def pipeline(self) -> tuple[Stage, ...]:
+        if self.stages is None:
+            return ()
+        others = {FEED: self.app_feed, DUMP: self.app_dump, ENDPOINT: self.app_endpoint}
+        return parse_stages(
+            str(self.stages), instances=self.app_instances, guarantee=self.guarantee,
+            others=[name for name, text in others.items() if (text or "").strip()],
+        )  # fmt: skip
+
+    @property
+    def _sources(self) -> tuple[str, ...]:
+        """The topics that are read, and that no stage writes."""
+        read = (name for stage in self.pipeline for name in stage.inputs)
+        own = tuple(name for name in read if name not in (FEED, *self.written_topics))
+        return _names(own or self.app_input)
+
+    @property
     def input_topics(self) -> tuple[str, ...]:
-        return tuple(dict.fromkeys((*_names(self.app_input), *_names(self.app_joined))))
+        return tuple(dict.fromkeys((*self._sources, *_names(self.app_joined))))
+
+    @property
+    def written_topics(self) -> tuple[str, ...]:
+        written = (name for stage in self.pipeline for name in stage.outputs)
+        return _names(tuple(n for n in written if n not in (DUMP, ENDPOINT)) or self.app_output)
 
     @property
     def output_topics(self) -> tuple[str, ...]:
-        return _names(self.app_output)
+        read = {name for stage in self.pipeline for name in stage.inputs}
+        return tuple(name for name in self.written_topics if name not in read)
 
     @property
     def endpoint_statuses(self) -> tuple[int, ...]:
@@ -335,6 +367,8 @@ class AppSettings(Load):
         return AppSpec(
             **named_alike,
             command=self.app,
+            stages=self.pipeline,
+            tried_stages=_names(self.app_stage),
             input=inputs[0],
             more_inputs=inputs[1:],
             side_inputs=tuple(topic for topic in self.input_topics if topic not in inputs),
@@ -370,12 +404,15 @@ class AppSettings(Load):
         )
 
     def _endpoint_address(self, given: str) -> str:
+        service = self.app_service or any(
+            stage.service and ENDPOINT in stage.outputs for stage in self.pipeline
+        )
         if given in ("auto", "on"):
-            return AUTO_ENDPOINT if self.app_service else "127.0.0.1:0"
+            return AUTO_ENDPOINT if service else "127.0.0.1:0"
         match = re.fullmatch(r"(?:http://)?(?!\d+$)([\w.-]+)(?::([1-9]\d{0,4}))?(?:/.*)?", given)
         if not match or int(match[2] or 0) >= 1 << 16:
             raise UsageError(f"--app-endpoint {given}: write HOST:PORT or auto. It has no TLS.")
-        if (match[1] in ("localhost", "127.0.0.1")) == bool(self.app_service):
+        if (match[1] in ("localhost", "127.0.0.1")) == bool(service):
             raise UsageError(
                 f"--app-endpoint {given}: a command calls the endpoint at localhost, and a service "
                 "by any other host name."
@@ -384,9 +421,10 @@ class AppSettings(Load):
 
     def check_program(self) -> None:
         """Raise UsageError unless the settings name one program, its input and an output."""
+        self._check_stages()
         for flags, given in (
-            ("--app COMMAND or --app-service NAME", (self.app, self.app_service)),
-            ("--app-input TOPIC or --app-feed COMMAND", (self.app_input, self.app_feed)),
+            ("--app COMMAND or --app-service NAME", (self.app, self.app_service, self.stages)),
+            ("--app-input TOPIC or --app-feed COMMAND", (self._sources, self.app_feed)),
         ):
             if sum(bool(value and str(value).strip()) for value in given) != 1:
                 raise UsageError(f"To test an application, give either {flags}.")
@@ -397,10 +435,11 @@ class AppSettings(Load):
             )
         if self.app_endpoint_status and not self.app_endpoint:
             raise UsageError("--app-endpoint-status needs --app-endpoint.")
-        if launcher := launcher_in(self.app or ""):
+        for launcher in filter(None, map(launcher_in, self.application.commands)):
             raise UsageError(
-                f"--app ends in `{launcher}`, so faults would hit only that launcher, and the "
-                "program would outlive the run. Start it directly or, for a container, use "
+                f"{'A stage' if self.stages else '--app'} ends in `{launcher}`, so faults would "
+                "hit only that launcher, and the program would outlive the run. Start it directly "
+                "or, for a container, use "
                 "--compose FILE --app-service NAME."
             )
         for topic in set(self.input_topics) & set(self.output_topics):
@@ -413,6 +452,18 @@ class AppSettings(Load):
         for flag, url in (("--app-feed", self.feed_url), ("--app-registry", self.app_registry)):
             if url and not _is_address(url):
                 raise UsageError(f"{flag} {url} is not a URL such as http://host:8080/path.")
+
+    def _check_stages(self) -> None:
+        stages = self.pipeline
+        for flag in ("app", "app_service", "app_input", "app_output") if stages else ():
+            if getattr(self, flag):
+                raise UsageError(f"Each of the stages has its own {flag.replace('_', '-')}.")
+        for name in set(_names(self.app_stage)) - {stage.name for stage in stages}:
+            known = ", ".join(stage.name for stage in stages) or "the run has no stages"
+            raise UsageError(f"--app-stage names {name!r}, which is not a stage ({known}).")
+        others = set(self.input_topics) - set(self._numbered_inputs())
+        for stage in (each for each in stages if others >= set(each.inputs)):
+            raise UsageError(f"No input of the stage {stage.name} has ids of its own.")
 
     def _check_queries(self) -> None:
         """Raise UsageError unless the other settings fit the presence of queries."""
@@ -472,13 +523,13 @@ class AppSettings(Load):
         self._check_topic_names()
 
     def _check_topic_names(self) -> None:
-        for topic in set(_names(self.app_may_read)) & {*self.input_topics, *self.output_topics}:
+        for topic in set(_names(self.app_may_read)) & {*self.input_topics, *self.written_topics}:
             raise UsageError(
                 f"--app-may-read cannot name {topic}: the run writes the inputs and outputs to "
                 "topics of its own."
             )
         for part in ("record", "key", "header", "schema"):
-            known = (*self.input_topics, *(self.output_topics if part == "schema" else ()))
+            known = (*self.input_topics, *(self.written_topics if part == "schema" else ()))
             for name in dict(getattr(self, f"app_topic_{part}")):
                 topic, _, header = name.removesuffix(_KEY * (part == "schema")).partition("/")
                 if topic not in known or bool(header) != (part == "header"):

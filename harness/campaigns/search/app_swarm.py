@@ -26,7 +26,7 @@ class AppSwarm(Swarm):
         """Return a kill, one other fault on the program, and one outage of a broker."""
         del is_destructive
         app = workload_hooks(self.scenario.workload).application
-        may_scale = app is not None and app.instances > 1
+        may_scale = app is not None and all(each.instances > 1 for each in app.programs)
         others = self.possible(each for each in APP_FAMILY if may_scale or each != AppScale())
         other = [cycled(others, f"{self.stream}/app", self.index)] if others else []
         return [*required, AppKill(), *other, *self._outage()]

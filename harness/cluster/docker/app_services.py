@@ -1,6 +1,6 @@
 """The services of a user's Compose file that are not nodes, for the run of an application."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from harness.cluster.agent import Agent
 from harness.cluster.docker.compose_files.app_service import container_name
@@ -17,24 +17,18 @@ class AppServices:
     def __init__(self, project: ComposeProject, agent: Agent) -> None:
         self.project, self.agent = project, agent
 
-    def start_dependencies(
-        self, program: Callable[[], Sequence[NodeContainer]]
-    ) -> dict[str, ServiceDependency]:
+    def start_dependencies(self) -> dict[str, ServiceDependency]:
         """Start the services that the program depends on, and return them by name."""
-        return self._start(DEPENDENCIES, program)
+        return self._start(DEPENDENCIES)
 
-    def start_followers(
-        self, program: Callable[[], Sequence[NodeContainer]]
-    ) -> dict[str, ServiceDependency]:
+    def start_followers(self) -> dict[str, ServiceDependency]:
         """Start the services that depend on the running program, and return all by name."""
-        return self._start(FOLLOWERS, program)
+        return self._start(FOLLOWERS)
 
-    def _start(
-        self, stage: str, program: Callable[[], Sequence[NodeContainer]]
-    ) -> dict[str, ServiceDependency]:
+    def _start(self, stage: str) -> dict[str, ServiceDependency]:
         self.project.start_stage(stage)
         return {
-            name: ServiceDependency(name, container, self.project, self.agent, program)
+            name: ServiceDependency(name, container, self.project, self.agent)
             for name, container in self.project.dependencies().items()
         }
 

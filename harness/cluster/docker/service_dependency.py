@@ -31,12 +31,15 @@ class ServiceDependency:
         container: Container,
         project: ComposeProject,
         agent: Agent,
-        program: Callable[[], Sequence[NodeContainer]],
+        program: Callable[[], Sequence[NodeContainer]] = tuple,
     ) -> None:
         self.name, self._container, self._program = name, container, program
         self._project, self._agent = project, agent
         self._used_port: int | None = None
         self._open_port: int | None = None
+
+    def of_program(self, program: Callable[[], Sequence[NodeContainer]]) -> "ServiceDependency":
+        return ServiceDependency(self.name, self._container, self._project, self._agent, program)
 
     def is_used(self) -> bool:
         """Return whether the program has been seen to have a connection to it."""

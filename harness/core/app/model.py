@@ -4,7 +4,7 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Literal, Protocol
 from urllib.parse import urlsplit
 
@@ -12,17 +12,17 @@ from harness.core.app import outputs
 from harness.core.app.dependencies import Dependency, Endpoint
 from harness.core.app.outputs import OutputRule, output_text
 from harness.core.app.queries import Queries
+from harness.core.app.stages import Guarantee, Stage
 from harness.core.app.traffic import Membership, ProgramRoutes, Traffic
-from harness.core.cluster import Broker, Nodes
+from harness.core.cluster import Broker, Cluster, Nodes
 from harness.core.op import producer_of, sequence_of, value_of
 
-Guarantee = Literal["at-least-once", "exactly-once", "at-most-once"]
 InstanceState = Literal["running", "paused", "exited"]
 BadInput = Literal["duplicate", "aborted", "malformed"]
 Signal = Literal["SIGKILL", "SIGTERM", "SIGSTOP", "SIGCONT"]
 
 APP_WORKLOAD = "app"
-FEED, DUMP, ENDPOINT = "(feed)", outputs.DUMP, outputs.ENDPOINT
+FEED, DUMP, ENDPOINT = outputs.FEED, outputs.DUMP, outputs.ENDPOINT
 """The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 KEYS = 120
@@ -156,6 +156,11 @@ class AppSpec:
         readable_topics: those of a running cluster that it may read under their real names.
         close_windows_s: how far the event time jumps before each comparison.
         lanes: how many copies of it try cases side by side, or AUTO_LANES.
+        stages: those of a pipeline, in the order of the flow. The other fields then describe the
+            whole path: its inputs come from the run, and no stage reads its `outputs`.
+        tried_stages: the names of those whose own cases are tried; all if it is empty.
+        name, upstream: in the `programs` of a pipeline, the stage's name, and its inputs that
+            other stages write.
     """
 
     command: str | None = None
@@ -183,10 +188,57 @@ class AppSpec:
     close_windows_s: float | None = None
     readable_topics: tuple[str, ...] = ()
     lanes: int = 1
+    stages: tuple[Stage, ...] = ()
+    tried_stages: tuple[str, ...] = ()
+    name: str = ""
+    upstream: tuple[str, ...] = ()
+
+    @property
+    def programs(self) -> "tuple[AppSpec, ...]":
+        """Each stage as a program of its own. Without `stages`, the only one is this."""
+        return tuple(map(self._program_of, self.stages)) or (self,)
+
+    def program(self, name: str | None) -> "AppSpec":
+        """Return the stage with a name, or else the whole."""
+        return next((each for each in self.programs if each.name == name), self)
+
+    def _program_of(self, stage: Stage) -> "AppSpec":
+        first, *others = [t for t in stage.inputs if t not in self.side_inputs] or stage.inputs
+        upstream = tuple(topic for topic in stage.inputs if topic in self.links)
+        return replace(
+            self, name=stage.name, command=stage.command, service=stage.service,
+            instances=stage.instances, input=first, more_inputs=tuple(others), upstream=upstream,
+            outputs=stage.outputs, required=None, guarantee=stage.guarantee, stages=(),
+            endpoint=self.endpoint if ENDPOINT in stage.outputs else None,
+            spread_inputs=(*self.spread_inputs, *(upstream if self.queries else ())),
+        )  # fmt: skip
+
+    @property
+    def title(self) -> str:
+        return f"the stage {self.name}" if self.name else "the program"
+
+    @property
+    def links(self) -> tuple[str, ...]:
+        """The topics between the stages."""
+        written = (name for stage in self.stages for name in stage.outputs)
+        return tuple(dict.fromkeys(name for name in written if name not in self.outputs))
+
+    @property
+    def services(self) -> tuple[str, ...]:
+        return tuple(each.service for each in self.programs if each.service)
+
+    @property
+    def commands(self) -> tuple[str, ...]:
+        return tuple(each.command for each in self.programs if each.command)
+
+    @property
+    def may_lose(self) -> bool:
+        return all(each.guarantee == "at-most-once" for each in self.programs)
 
     def why_no_lanes(self, *, shared: str, has_feed_url: bool, port: int | None) -> str:
         """Return what rules lanes out, and why. `shared` names the other Compose services."""
         obstacles = {
+            "stages, whose copies would not fit on one machine": self.stages,
             "--app-service, whose copies would share their containers' names and services": (
                 self.service
             ),
@@ -207,7 +259,7 @@ class AppSpec:
     @property
     def tables(self) -> tuple[str, ...]:
         """What the queries can read. The index of each names its file."""
-        return (*self.inputs, *self.side_inputs, *self.outputs)
+        return (*self.inputs, *self.side_inputs, *self.outputs, *self.links)
 
     def input_number(self, value: int) -> int:
         """Return the index in `inputs` of a value's topic; 0 if no producer can have sent it."""
@@ -230,6 +282,11 @@ class AppSpec:
     @property
     def output_topics(self) -> tuple[str, ...]:
         return tuple(name for name in self.outputs if name not in (DUMP, ENDPOINT))
+
+    @property
+    def written_topics(self) -> tuple[str, ...]:
+        """The topics that the run observes."""
+        return (*self.links, *self.output_topics)
 
     @property
     def output_names(self) -> str:
@@ -284,22 +341,34 @@ class Expiry(Protocol):
         """Commit the start of the log for the program, which must be down."""
 
 
-class Application(Protocol):
-    """A running program, as its faults see it.
+class Fed(Protocol):
+    """What the run sends its inputs to. `stop` is set when the faults must end."""
+
+    spec: AppSpec
+    stop: threading.Event
+
+    def pause_inputs(self, *, is_paused: bool) -> None:
+        """Tell the producers or the feed to stop sending, or to continue."""
+
+    def acknowledged_inputs(self) -> int: ...
+
+    def await_dump(self) -> bool:
+        """Wait for a dump that begins after this call; return whether one succeeded."""
+
+
+class Application(Fed, Protocol):
+    """A running program, or one stage of a pipeline, as its faults see it.
 
     Attributes:
         startup_s: how long it took from its first start to its first output.
         regular_apis: the requests that it keeps sending, once a checklist has measured that.
         can_transact: the brokers can have transactions.
-        stop: set when the faults must end.
         tally: counts that faults keep from one injection to the next.
     """
 
-    spec: AppSpec
     startup_s: float
     regular_apis: tuple[str, ...]
     can_transact: bool
-    stop: threading.Event
     tally: Counter[str]
 
     @property
@@ -319,14 +388,14 @@ class Application(Protocol):
     @property
     def expiry(self) -> Expiry: ...
 
+    def view_of(self, cluster: Cluster) -> Cluster:
+        """Return the cluster in which a fault on requests hits those of this program."""
+
     def dependencies(self) -> list[str]:
         """Return the services that it has connected to, apart from Kafka and the registry."""
 
     def dependency(self, service: str) -> Dependency:
         """Return a running service of its Compose file, or raise NotInjected."""
-
-    def await_dump(self) -> bool:
-        """Wait for a dump that begins after this call; return whether one succeeded."""
 
     def traffic(self) -> Traffic:
         """Return what its requests have shown so far."""
@@ -343,9 +412,6 @@ class Application(Protocol):
     def send_bad_inputs(self, kind: BadInput) -> int:
         """Write extra records to the input topic, and return how many were acknowledged."""
 
-    def pause_inputs(self, *, is_paused: bool) -> None:
-        """Tell the producers or the feed to stop sending, or to continue."""
-
     def hold_inputs(self) -> None:
         """In a case with queries, send nothing more until its result has been compared.
 
@@ -354,8 +420,6 @@ class Application(Protocol):
 
     def keep_pace(self, *, is_on: bool) -> None:
         """Send inputs at the program's usual pace although it is behind, or stop doing so."""
-
-    def acknowledged_inputs(self) -> int: ...
 
     def write_markers(self) -> int:
         """Commit an empty transaction; return how many input partitions have grown by one."""

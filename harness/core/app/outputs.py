@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from harness.core.errors import UsageError
 
-DUMP, ENDPOINT = "(dump)", "(endpoint)"
+FEED, DUMP, ENDPOINT = "(feed)", "(dump)", "(endpoint)"
 """The history has these in place of a topic. Kafka allows no parentheses in a topic's name."""
 
 OutputRule = tuple[tuple[str, ...], ...]
@@ -28,7 +28,7 @@ def names_of(bits: int, outputs: Sequence[str]) -> tuple[str, ...]:
 def output_text(names: Iterable[str]) -> str:
     """Return alternative outputs for display: 'invoices' or the dump."""
     return " or ".join(
-        f"the {name[1:-1]}" if name in (DUMP, ENDPOINT) else f"'{name}'" for name in names
+        f"the {name[1:-1]}" if name in (FEED, DUMP, ENDPOINT) else f"'{name}'" for name in names
     )
 
 

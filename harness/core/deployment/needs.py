@@ -17,18 +17,21 @@ from harness.core.workload_hooks import workload_hooks
 def cluster_to_start(scenario: Scenario) -> ClusterSpec:
     """Return the scenario's cluster after `adapt_cluster` of its workload and of each fault."""
     cluster, app = scenario.cluster, workload_hooks(scenario.workload).application
-    if app is not None and app.service:
-        endpoint = app.endpoint and app.endpoint.partition(":")[0]
+    if app is not None and app.services:
+        services = (each for each in app.programs if each.service)
+        first, *others = sorted(services, key=lambda each: not each.endpoint)
         cluster = replace(
-            cluster, app_service=app.service, app_instances=app.instances, app_endpoint=endpoint
-        )
+            cluster, app_service=first.service, app_instances=first.instances,
+            app_endpoint=first.endpoint and first.endpoint.partition(":")[0],
+            other_stages=tuple((str(each.service), each.instances) for each in others),
+        )  # fmt: skip
     if app and cluster.compose and (setup := workload_hooks(scenario.workload).app_setup_plan):
         entered = (name for command in setup.commands.values() for name in exec_targets(command))
         hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname, *entered)
         cluster = replace(cluster, app_hosts=tuple(filter(None, hosts)))
     if app and not cluster.backend.owns_cluster:
         cluster = replace(cluster, is_prefixed=True, readable_topics=app.readable_topics)
-    cluster = cluster.behind_gateway() if app and app.command else cluster
+    cluster = cluster.behind_gateway() if app and app.commands else cluster
     if not cluster.is_ours:
         return cluster
     cluster = cluster_for_workload(cluster, scenario.workload)

@@ -124,6 +124,7 @@ class ClusterSpec:
             its number of instances. The workload sets them.
         app_hosts, app_endpoint: the hosts that the run calls for the application, and the host name
             of its recording endpoint. The workload sets them too.
+        other_stages: in a pipeline, the further services under test with their instances.
         replaces_kafka: a built-in cluster takes the place of the brokers in `compose`.
         bootstrap: `host:port,…` of running brokers outside Docker. Nothing is started, `kafka` is
             taken on trust, and `brokers` is set after connecting.
@@ -251,6 +252,7 @@ class ClusterSpec:
     replaces_kafka: bool = False
     app_hosts: tuple[str, ...] = ()
     app_endpoint: str | None = None
+    other_stages: tuple[tuple[str, int], ...] = ()
     samples_replicas: bool = True
     pods: PodFacts | None = None
     gateway_port: int = 0

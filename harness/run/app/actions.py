@@ -4,6 +4,7 @@ from collections.abc import Callable, Generator, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from harness.core.app.model import Application
 from harness.core.cluster import Broker
 from harness.journals.app import AppCase
 from harness.run.injector import Active, Header
@@ -42,6 +43,14 @@ class HoldInputs:
 
 
 @dataclass(frozen=True, slots=True)
+class Freeze:
+    """Stop all instances of some programs, so that their inputs pile up, or let them continue."""
+
+    apps: Sequence[Application]
+    is_on: bool
+
+
+@dataclass(frozen=True, slots=True)
 class CheckTakeover:
     """See `Matching.check_takeover`."""
 
@@ -68,6 +77,6 @@ class Report:
     reason: str = ""
 
 
-Action = Inject | Heal | Wait | HoldInputs | CheckTakeover | Settle | EndCase | Report
+Action = Inject | Heal | Wait | HoldInputs | Freeze | CheckTakeover | Settle | EndCase | Report
 Steps = Generator[Action, Any, T]
 """Yields actions, is sent the result of each, and returns a value."""

@@ -17,7 +17,7 @@ from harness.run.app.applicability import as_tried, why_untried
 from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
 from harness.run.app.lanes import Lane, Lanes
-from harness.run.app.session import AppSession
+from harness.run.app.pipeline import Pipeline
 from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
 from harness.run.forks import Forks
@@ -66,13 +66,14 @@ class AppRun(ScenarioRun):
 
     def _possible_steps(self, seed: int) -> Sequence[Step]:
         return [
-            as_tried(step, self.scenario, self.spec)
+            as_tried(step, self.scenario, program)
             for step in plan(self.scenario, seed)
-            if not (step.case and why_untried(step.case, self.scenario, self.spec))
+            for program in self.spec.programs[: None if step.case else 1]
+            if not (step.case and why_untried(step.case, self.scenario, program))
         ]
 
     def prepare(self, context: RunContext) -> None:
-        if self.spec.command:
+        if self.spec.commands:
             faults = (step.fault for step in self._possible_steps(context.seed))
             context.cluster.open_entrance(
                 has_aliases=any(fault_hooks(f).uses_aliases for f in faults)
@@ -92,14 +93,14 @@ class AppRun(ScenarioRun):
                 run_of=lambda own, lane: AppRun(own, self.spec, lane),
             )  # fmt: skip
             ended, board = lanes.try_cases(), lanes.board
-        app = AppSession(self.spec, setup, context, scenario.duration_s, lane.number if lane else 0)
+        app = Pipeline(self.spec, setup, context, scenario.duration_s, lane.number if lane else 0)
         if ended:
             app.record(ended)
         clients = scenario.workload.clients(self.contract)
         if lane and not self.spec.queries:
             clients = tuple(client.with_settings(tick_s=_LANE_TICK_S) for client in clients)
         startup = Startup(
-            app=app, setup=setup, context=context, clients=clients,
+            path=app, setup=setup, context=context, clients=clients,
             is_cluster_own=bool(lane and not lane.lanes.context.cluster.spec.is_prefixed),
         )  # fmt: skip
         used_s = 0.0
@@ -115,8 +116,9 @@ class AppRun(ScenarioRun):
                 is_hit = any(fault_traits(step.fault).hits_app for step in steps)
                 if startup.run(is_hit=is_hit).sentence:
                     return
-        app.ledger.forget_arrived()
+        for ledger in app.ledgers:
+            ledger.forget_arrived()
         kinds = {step.lane for step in steps if not step.case}
         app.has_other_lanes = kinds not in ({"faults"}, {"operations"})
         await_load = app.recovery.await_processing
-        self._inject_faults(context, app=app, await_load=await_load, from_s=used_s)
+        self._inject_faults(context, apps=app.stages, await_load=await_load, from_s=used_s)

@@ -7,9 +7,11 @@ from harness.core.app.case import Case
 from harness.core.app.model import AppSpec
 from harness.core.app.traffic import AppProfile
 from harness.core.fault import fault_traits, unmet_requirement
+from harness.core.fault_hooks import fault_hooks
 from harness.core.kafka.apis import API_NAMES
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import CHECKLIST_S, Checklist
+from harness.core.workload_hooks import workload_hooks
 from harness.journals.app import CaseOutcome
 
 Untried = tuple[CaseOutcome, str]
@@ -25,12 +27,31 @@ def why_untried(
     if case.name in scenario.skip:
         return "left out", "--skip"
     profile = profile or AppProfile(groups=("any",), apis=tuple(API_NAMES))
-    if reason := case.inapplicable(spec, profile):
+    if reason := _why_not_its_input(case, scenario, spec) or case.inapplicable(spec, profile):
         return "not applicable", reason
     if case.api and case.api not in profile.apis:
         return "not applicable", f"the program sends no {case.api} request for its inputs"
     reason = "" if is_imitated(case, scenario, spec) else _why_unavailable(case, scenario)
     return ("not tried", reason) if reason else None
+
+
+def _why_not_its_input(case: Case, scenario: Scenario, spec: AppSpec) -> str:
+    """The run can change only the inputs that it sends, and on request those of the first stage."""
+    if not (spec.name and fault_hooks(case.fault).changes_input):
+        return ""
+    path = workload_hooks(scenario.workload).application or spec
+    if not case.is_on_request:
+        return "" if set(spec.inputs) - set(spec.upstream) else "other stages write its inputs"
+    first, *others = (each.name for each in path.programs if path.input in each.inputs)
+    if others and case.name == "input-expires":
+        return "several stages read the input"
+    return "" if spec.name == first else "it is tried on the first stage"
+
+
+def is_shared(case: Case) -> bool:
+    """Return whether a case is tried once for all stages of a pipeline."""
+    traits = fault_traits(case.fault)
+    return case.is_first or traits.is_operation or not (traits.hits_app or traits.hits_requests)
 
 
 def is_imitated(case: Case, scenario: Scenario, spec: AppSpec) -> bool:

@@ -15,8 +15,10 @@ from harness.core.fault import Evidence, Fault
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import has_missed
 from harness.core.scenario import Step
+from harness.journals.app import case_label
 from harness.run.app.actions import (
     CheckTakeover,
+    Freeze,
     Heal,
     HoldInputs,
     Inject,
@@ -26,6 +28,7 @@ from harness.run.app.actions import (
     Wait,
 )
 from harness.run.app.matching import Settled
+from harness.run.app.pipeline import Pipeline
 from harness.run.app.session import AppSession
 from harness.run.injector import Active, Header
 
@@ -35,6 +38,7 @@ EFFECT_S = 45.0
 _MISSES = 3
 _COMMITS = 3
 _REASSIGNMENT_S = 10.0
+_BACKLOG_S = 1.0
 
 
 @dataclass(slots=True)
@@ -42,6 +46,9 @@ class Tried:
     """A case of the plan.
 
     Attributes:
+        number: that of its step; 0 for each further stage.
+        apps: the programs on which it is tried. It is shared if there are several.
+        app: the one at which the next attempt aims, and `left` the others that still need one.
         faults: the ids of the faults that were injected for it.
         parts: the keys of `Case.by_service` that it has, or the brokers of a rolling case.
         facts: those of each attempt, and `observed` the part of them that no fault has journalled.
@@ -50,11 +57,22 @@ class Tried:
     number: int
     step: Step
     case: Case
+    apps: Sequence[AppSession]
+    app: AppSession
+    left: list[AppSession] = field(default_factory=list)
     faults: list[str] = field(default_factory=list)
     parts: list[str] = field(default_factory=list)
     facts: list[Facts] = field(default_factory=list)
     observed: dict[str, Facts] = field(default_factory=dict)
     is_confirmed: bool = False
+
+    @property
+    def stage(self) -> str | None:
+        return None if self.apps[1:] else self.app.spec.name or None
+
+    @property
+    def label(self) -> str:
+        return case_label(self.case.name, self.stage)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -68,7 +86,7 @@ class Attempts:
         obstacle: why no further case can be tried; empty if one can.
     """
 
-    app: AppSession
+    path: Pipeline
     cluster: Cluster
     seed: int
     now_ns: Callable[[], int]
@@ -78,25 +96,29 @@ class Attempts:
     obstacle: str = ""
 
     def evidence(self, tried: Tried) -> CaseEvidence:
-        app = self.app
+        app = tried.app
         return CaseEvidence(
             attempts=tried.facts, commit_s=app.measured_commit_s, uses_offsets=app.uses_offsets()
         )
 
     def reach(self, tried: Tried, part: str, broker: Broker | None, *, is_last: bool) -> Steps[str]:
         """Repeat the attempt while it gets closer to the need; return what is lacking, or ""."""
-        app, need, misses = self.app, tried.case.need, 0
+        app, need, misses = tried.app, tried.case.need, 0
         lacks = lacking(need, self.evidence(tried), part)
         if need == "errors" and not lacks:
             return ""
         for number in count():
-            hangs, began_ns, attempts = len(app.recovery.hangs), self.now_ns(), len(tried.facts)
+            hangs, began_ns, attempts = (
+                len(self.path.recovery.hangs),
+                self.now_ns(),
+                len(tried.facts),
+            )
             fetches = app.traffic().requests.get("OffsetFetch", 0)
-            with app.matching.in_attempt():
+            with self.path.matching.in_attempt():
                 missed = yield from self._attempt(tried, part, broker, number, began_ns)
                 # A rolling restart waits for the brokers, and not for their clients.
                 is_followed = broker is not None and not (is_last or missed)
-                problem = yield from self.settle(tried.case.name, began_ns, is_followed=is_followed)
+                problem = yield from self.settle(tried.label, began_ns, is_followed=is_followed)
             has_started = app.instances.since_start_s() * 1e9 < self.now_ns() - began_ns
             has_fetched = app.traffic().requests.get("OffsetFetch", 0) > fetches
             if len(tried.facts) > attempts and has_fetched and not has_started:
@@ -108,26 +130,28 @@ class Attempts:
             before, lacks = lacks, lacking(need, self.evidence(tried), part)
             missed = problem or missed or next(iter(lacks), "")
             # Each hang takes --app-stuck-after, and one has decided the case.
-            has_hung = len(app.recovery.hangs) > hangs and not app.spec.liveness_s
+            has_hung = len(self.path.recovery.hangs) > hangs and not app.spec.liveness_s
             is_closer = need == "errors" and bool(set(before) - set(lacks))
             misses = 0 if is_closer else misses + 1
             if not missed or problem or has_hung or misses == _MISSES or self._is_over:
                 break
             if not is_closer:
-                yield Report([f"case {tried.case.name} missed: {missed}"])
+                yield Report([f"case {tried.label} missed: {missed}"])
         return missed
 
     def inject(
         self, tried: Tried, fault: Fault, victims: Sequence[Broker], part: str = ""
     ) -> Steps[Active | None]:
         """The first fault of a case has the id of its step. Further ones follow the plan's last."""
-        self.last_id += bool(tried.faults)
-        tried.faults.append(str(self.last_id if tried.faults else tried.number))
+        is_further = bool(tried.faults) or not tried.number
+        self.last_id += is_further
+        tried.faults.append(str(self.last_id if is_further else tried.number))
         header = Header(
-            fault_id=tried.faults[-1], fault=fault, target=tried.case.name, at_s=0,
-            hold_s=tried.step.hold_s,
+            fault_id=tried.faults[-1], fault=fault, target=tried.label, at_s=0,
+            hold_s=tried.step.hold_s, stage=tried.app.spec.name,
         )  # fmt: skip
-        if not any(facts[PART] == part for facts in tried.facts):
+        is_known = tried.case.is_first and is_further
+        if not (is_known or any(facts[PART] == part for facts in tried.facts)):
             yield Report([self.announce(tried, part)])
         active: Active | None = yield Inject(header, victims)
         return active
@@ -154,19 +178,19 @@ class Attempts:
         return self.take(after, (yield Settle(began_ns, is_followed)))
 
     def take(self, after: str, settled: Settled) -> str:
-        if settled.is_stuck and not self.app.stop.is_set():
+        if settled.is_stuck and not self.path.stop.is_set():
             self.obstacle = f"the program did not catch up after {after}"
         return settled.problem
 
     @property
     def _is_over(self) -> bool:
-        return bool(self.obstacle) or self.app.stop.is_set()
+        return bool(self.obstacle) or self.path.stop.is_set()
 
     def _attempt(
         self, tried: Tried, part: str, broker: Broker | None, number: int, began_ns: int
     ) -> Steps[str]:
         """Inject, hold and heal the fault; return why the case was missed, or ""."""
-        app, case, members = self.app, tried.case, Membership()
+        app, case, members = tried.app, tried.case, Membership()
         if case.needs_members:
             yield Wait(app.have_joined, EFFECT_S, "the instances to join their group")
             yield Wait(lambda: app.membership().is_stable, EFFECT_S, "the end of a rebalance")
@@ -178,8 +202,14 @@ class Attempts:
             app.traffic(),
             self.now_ns(),
         )
-        if (active := (yield from self.inject(tried, fault, victims, part))) is None:
+        others = {
+            each: each.traffic()
+            for each in tried.left
+            if not case.candidates or {*victims} <= {*case.candidates(each, self.cluster)}
+        }
+        if (active := (yield from self._inject_with_backlog(tried, fault, victims, part))) is None:
             return "its fault failed"
+        injected = {each: each.traffic() for each in others}
         hits = fault_hooks(fault).hits
         attempt = Attempt(
             app=app, cluster=self.cluster, victims=victims, part=part, members=members,
@@ -188,12 +218,34 @@ class Attempts:
             hits=partial(hits, active.cluster, victims) if hits else tuple,
         )  # fmt: skip
         observed = yield from self._hold(tried, attempt, has_hits=hits is not None)
+        served = [
+            each
+            for each in others
+            if _has_served(
+                case, replace(attempt, app=each, before=others[each], injected=injected[each])
+            )
+        ]
         problem = yield from self._check_progress(case, attempt, began_ns)
-        return (yield from self.heal(tried, active, {PART: part, **observed})) or problem
+        missed = (yield from self.heal(tried, active, {PART: part, **observed})) or problem
+        tried.left = [each for each in tried.left if missed or each not in served]
+        return missed
+
+    def _inject_with_backlog(
+        self, tried: Tried, fault: Fault, victims: Sequence[Broker], part: str
+    ) -> Steps[Active | None]:
+        """A leader that is cut off blocks the first stage, so the others would write nothing."""
+        later = [each for each in (tried.app, *tried.left) if each.spec.upstream]
+        if not later or tried.case.need != "new-leader" or fault_hooks(fault).uses_aliases:
+            return (yield from self.inject(tried, fault, victims, part))
+        yield Freeze(later, is_on=True)
+        yield Wait(bool, _BACKLOG_S, "a backlog of each stage")
+        active = yield from self.inject(tried, fault, victims, part)
+        yield Freeze(later, is_on=False)
+        return active
 
     def _victims(self, tried: Tried, number: int) -> tuple[Broker, ...]:
         if tried.case.candidates:
-            candidates = tried.case.candidates(self.app, self.cluster)
+            candidates = tried.case.candidates(tried.app, self.cluster)
             return tuple(candidates[number % len(candidates) :][:1] if candidates else ())
         random = Random(f"{self.seed}/{tried.case.name}/{number}")  # noqa: S311 (seeded)
         return tried.step.target.choose(self.cluster, random)
@@ -212,11 +264,11 @@ class Attempts:
             is_met = not has_hits or case.need == "errors" or bool(attempt.hits())
             return is_met and case.until(attempt)
 
-        limit_s = EFFECT_S + _COMMITS * (self.app.commit_s or 0)
+        limit_s = EFFECT_S + _COMMITS * (tried.app.commit_s or 0)
         effect = Wait(has_effect, limit_s, f"the effect of the case {case.name}")
         if has_hits or case.has_hit:
             first = partial(_either, has_hit, has_effect)
-            has_begun = yield replace(effect, until=first, poll_s=self.app.matching.hit_poll_s)
+            has_begun = yield replace(effect, until=first, poll_s=self.path.matching.hit_poll_s)
             if has_hit():
                 yield HoldInputs()
             effect = replace(effect, limit_s=limit_s * has_begun)
@@ -240,6 +292,11 @@ class Attempts:
             if (yield Wait(is_reassigned, _REASSIGNMENT_S, "the group to rebalance")):
                 yield CheckTakeover()
         return ""
+
+
+def _has_served(case: Case, attempt: Attempt) -> bool:
+    """Return whether a fault on the brokers has given a further stage what the case needs."""
+    return not lacking(case.need, CaseEvidence(attempts=[{PART: "", **case.observe(attempt)}]))
 
 
 def _either(first: Callable[[], bool], second: Callable[[], bool]) -> bool:

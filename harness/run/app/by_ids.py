@@ -2,12 +2,12 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 
 from harness.core.app.advice import Symptom
-from harness.core.app.model import Application
+from harness.core.app.model import Fed
 from harness.core.app.traffic import AppProfile
 from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.wait import occurs
@@ -15,11 +15,10 @@ from harness.core.workload import ClientSpec
 from harness.journals.app import AppAwaited, AppEvent, AppPending
 from harness.run.app import probes
 from harness.run.app.catch_up import CatchUp
-from harness.run.app.commits import CommitWatch
 from harness.run.app.control import Control, observe_control
-from harness.run.app.ledger import Input, Ledger
+from harness.run.app.ledger import Ledger
 from harness.run.app.matching import Settled
-from harness.run.app.recovery import Recovery
+from harness.run.app.path_recovery import PathRecovery
 
 _STRAGGLER_S = 2.0
 _STRAGGLERS_S = 20.0
@@ -31,15 +30,16 @@ class ByIds:
     """Implements `Matching`.
 
     Attributes:
+        may_get_again: returns those of some missing inputs that are not committed.
         find_pending: returns the inputs that wait in the program's other topics.
         check_placement: raises UsageError if the program places its keys otherwise.
     """
 
-    app: Application
+    app: Fed
     ledger: Ledger
-    recovery: Recovery
-    commits: CommitWatch
+    recovery: PathRecovery
     catch_up: CatchUp
+    may_get_again: Callable[[Collection[int]], set[int]]
     find_pending: Callable[[], list[AppPending]]
     check_placement: Callable[[], None]
     record: Callable[[AppEvent], None]
@@ -94,14 +94,13 @@ class ByIds:
         if not (recovery.catch_up() and recovery.catch_up(began_ns=began_ns)):
             return Settled(is_stuck=True)
         self._await_stragglers()
-        return Settled(problem=recovery.settle_missing(recovery.boundary_ns))
+        return Settled(problem=recovery.settle_missing())
 
     def end_case(self) -> Settled:
         return Settled()
 
     def failures(self, from_ns: int, until_ns: int) -> Counter[tuple[str, str]]:
-        may_lose = self.app.spec.guarantee == "at-most-once"
-        missing = 0 if may_lose else len(self.ledger.missing(from_ns, until_ns))
+        missing = 0 if self.app.spec.may_lose else len(self.ledger.missing(from_ns, until_ns))
         return Counter({("app-missing", ""): missing})
 
     def explained(self, symptom: Symptom, from_ns: int, until_ns: int) -> tuple[Symptom, list[str]]:
@@ -128,11 +127,9 @@ class ByIds:
             ]
         return awaited, []
 
-    def _count_lost(self, missing: dict[int, Input]) -> int:
+    def _count_lost(self, missing: Collection[int]) -> int:
         """Count the inputs that are neither uncommitted nor in another topic, as for a retry."""
-        self.commits.list_groups()
-        may_get_again = self.commits.may_get_again
-        lost = {v for v, each in missing.items() if not may_get_again(each.place, each.offset)}
+        lost = set(missing) - self.may_get_again(missing)
         try:
             return len(lost.difference(*(each.values for each in self.find_pending() if lost)))
         except KafkaChaosError:

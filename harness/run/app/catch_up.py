@@ -94,7 +94,7 @@ class CatchUp:
         )
 
     def _overtaken(self, due_ns: float) -> list[int]:
-        return [] if self._spec.guarantee == "at-most-once" else self._ledger.overtaken(due_ns)
+        return [] if self._spec.may_lose else self._ledger.overtaken(due_ns)
 
     def _check(self) -> Outcome | None:
         context, ledger, now_ns = self._context, self._ledger, time.monotonic_ns()

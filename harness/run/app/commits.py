@@ -88,11 +88,20 @@ class CommitRhythm:
 
 
 class CommitWatch:
-    """`groups` are the groups that have appeared since the watch was created, oldest first."""
+    """`groups` are the groups that have appeared since the watch was created, oldest first.
+
+    In a pipeline, `may_be_own` leaves out those of the other stages.
+    """
 
     def __init__(
-        self, access: Access, admin: Admin, spec: AppSpec, record: Callable[[AppEvent], None]
+        self,
+        access: Access,
+        admin: Admin,
+        spec: AppSpec,
+        record: Callable[[AppEvent], None],
+        may_be_own: Callable[[str], bool] = lambda _: True,
     ) -> None:
+        self._may_be_own = may_be_own
         self.groups: list[str] = []
         self._access, self._spec, self._record = access, spec, record
         self._admin, self.rhythm, self._complete_s = admin, CommitRhythm(), -math.inf
@@ -153,7 +162,7 @@ class CommitWatch:
         self._listed_s = time.monotonic()
         with suppress(KafkaChaosError):
             new = sorted(set(group_ids(self._access)).difference(self._others, self.groups))
-            self.groups = [*self.groups, *new]
+            self.groups = [*self.groups, *filter(self._may_be_own, new)]
 
     def may_get_again(self, place: Place, offset: int | None) -> bool:
         """Return whether the program has a group, and has not committed past an input."""

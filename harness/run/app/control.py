@@ -50,7 +50,7 @@ def observe_control(
     stop: threading.Event,
     *,
     await_past: Callable[[int], bool],
-    count_lost: Callable[[dict[int, Input]], int],
+    count_lost: Callable[[Collection[int]], int],
 ) -> Control:
     """Watch the inputs of the baseline, and apply the rule for the outputs to the ledger.
 

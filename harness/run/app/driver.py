@@ -6,6 +6,7 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
+from harness.core.app.model import Application, Signal
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Checklist
 from harness.core.support.progress import Say
@@ -18,7 +19,7 @@ from harness.run.app.checklist import ChecklistRun
 from harness.run.app.dead_members import DeadMembers
 from harness.run.app.first_case import start_with_first_case
 from harness.run.app.lanes import Lane
-from harness.run.app.session import AppSession
+from harness.run.app.pipeline import Pipeline
 from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
 from harness.run.injector import Injector
@@ -40,13 +41,13 @@ def run_checklist(
 
     Return how much of the duration they took; infinity if no fault may follow.
     """
-    app, context = startup.app, startup.context
+    app, context = startup.path, startup.context
     with ExitStack() as scope:
         injector = Injector(
             cluster=context.cluster,
             journal=scope.enter_context(closing(FaultJournal(context.run_dir.path))),
             lease_margin_s=scenario.lease_margin_s + 2 * EFFECT_S,
-            app=app,
+            apps=app.stages,
             stop=app.stop,
         )
         injector.host_of = OperationHosting(injector=injector, seed=context.seed)
@@ -63,7 +64,8 @@ def run_checklist(
                 context.ended_early = True
                 app.stop.set()
 
-        start(Watcher("removal of dead members", DeadMembers(app).remove, every_s=0.3))
+        for stage in app.stages:
+            start(Watcher("removal of dead members", DeadMembers(stage).remove, every_s=0.3))
         driver = Driver(app, context, injector, lane.say if lane else context.progress.say)
         checklist = ChecklistRun(
             scenario, schedule, steps, app, context, time.monotonic_ns, board,
@@ -85,7 +87,7 @@ def _as_copy(lane: Lane | None, startup: Startup, checklist: ChecklistRun) -> It
     if lane is None:
         yield
         return
-    app, gateway = startup.app, startup.context.cluster.open_entrance().gateway
+    app, gateway = startup.path.stages[0], startup.context.cluster.open_entrance().gateway
 
     def check_exits() -> None:
         if app.instances.crashes:
@@ -109,7 +111,7 @@ def _as_copy(lane: Lane | None, startup: Startup, checklist: ChecklistRun) -> It
 class Driver:
     """The loop that acts."""
 
-    app: AppSession
+    app: Pipeline
     context: RunContext
     injector: Injector
     say: Say
@@ -135,12 +137,14 @@ class Driver:
             case actions.Wait(until, limit_s, what, poll_s):
                 return occurs(until, timeout_s=limit_s, interval_s=poll_s, stop=app.stop, what=what)
             case actions.Settle(began_ns, is_followed):
-                app.recovery.disturbed_ns = time.monotonic_ns()
+                app.recovery.note_disturbance()
                 return app.matching.settle(began_ns, is_followed=is_followed)
             case actions.EndCase():
                 return app.matching.end_case()
             case actions.HoldInputs():
                 app.matching.hold_inputs()
+            case actions.Freeze(apps, is_on):
+                _signal_all(apps, "SIGSTOP" if is_on else "SIGCONT")
             case actions.CheckTakeover():
                 app.matching.check_takeover()
             case actions.Report():
@@ -153,3 +157,9 @@ class Driver:
         for line in report.lines:
             self.say(line)
         self.context.note([report.reason] if report.reason else [])
+
+
+def _signal_all(apps: Sequence[Application], signal: Signal) -> None:
+    for app in apps:
+        for number in range(app.spec.instances):
+            app.instances.signal(number, signal)

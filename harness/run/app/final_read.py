@@ -16,7 +16,7 @@ def read_outputs(
     spec: AppSpec, observers: Sequence[ClientProcess], context: RunContext
 ) -> list[str]:
     """Make the final read, and return what kept it from being complete."""
-    ends = {topic: _log_ends(topic, spec, context) for topic in spec.output_topics}
+    ends = {topic: _log_ends(topic, spec, context) for topic in spec.written_topics}
     readers = context.start_clients(
         [
             ClientSpec(

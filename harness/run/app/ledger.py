@@ -8,7 +8,7 @@ import math
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -32,6 +32,8 @@ _RARE = 10
 _RECENT_NS = 30_000_000_000
 _ROUND_S, _TURN_S = 2.5, 10.0
 """About how long the inputs take to use every key, and a sticky producer every partition."""
+_IDLE_NS = 3_000_000_000
+"""Another stage may leave a partition unused. It is no longer awaited after this time."""
 
 
 @dataclass(slots=True)
@@ -42,7 +44,8 @@ class Input:
         place: its topic and partition.
         lane: its producer and its key or, if keys do not repeat, its partition.
         route: the bit set of the outputs that have it.
-        is_repeated: one output has it twice.
+        is_repeated: one output has it twice, or more often than the input.
+        repeats: the further copies in the input, less those in the outputs.
     """
 
     sent_ns: int = 0
@@ -52,6 +55,7 @@ class Input:
     lane: tuple[int, int] = (0, 0)
     route: int = 0
     is_repeated: bool = False
+    repeats: int = 0
 
 
 class Ledger:
@@ -60,6 +64,9 @@ class Ledger:
     An input has *arrived* once its outputs meet the rule. Until `require` is called, any output
     does. An input is *overtaken* if a later one of its lane has arrived while it has not. Lists by
     partition have only the partitions that have had an input.
+
+    For a stage of a `path`, a record of another stage counts as sent and acknowledged when the
+    observer has read it.
 
     Attributes:
         acknowledged, arrived: the numbers of acknowledged inputs, and of those that have arrived.
@@ -73,9 +80,12 @@ class Ledger:
         ready_ns: it cannot have begun after the inputs that were sent later.
         lacks_in_control: some inputs were late or dropped without any fault.
         read_from_start: the topics of which it has processed an input from before its launch.
+        is_owed: returns whether the loss of an input would be a violation.
     """
 
-    def __init__(self, spec: AppSpec) -> None:
+    def __init__(self, spec: AppSpec, path: AppSpec | None = None) -> None:
+        self._path, self._entered_ns = path or spec, dict[tuple[str, int], int]()
+        self.is_owed: Callable[[int], bool] = lambda _: True
         self.acknowledged = self.arrived = self.outputs = self.with_ids = 0
         self.without_id, self.oddities = b"", Counter[str]()
         self.progress_ns = self.late_ns = self.launched_ns = self.ready_ns = 0
@@ -128,6 +138,21 @@ class Ledger:
                     for end, batch in read_frames(file, position):
                         self._take(batch)
                         self._positions[file] = end
+            self._forget_idle()
+
+    def _forget_idle(self) -> None:
+        since_ns = time.monotonic_ns() - _IDLE_NS
+        if idle := {place for place, at_ns in self._entered_ns.items() if at_ns < since_ns}:
+            idle -= {
+                each.place
+                for value, each in self._required(math.inf)
+                if not (self._is_overtaken(value, each) or self._is_committed(each))
+            }
+        for place in idle:
+            del self._entered_ns[place], self._arrival_ns[place], self._newest_sent_ns[place]
+
+    def waiting_input(self, value: int) -> Input | None:
+        return self._waiting.get(value)
 
     def sent_between(self, from_ns: int, until_ns: int) -> dict[int, Input]:
         """Before `forget_arrived`, return the acknowledged inputs of an interval by value."""
@@ -181,7 +206,9 @@ class Ledger:
         return [
             each
             for value, each in self._required(due_ns)
-            if each.acknowledged_ns > from_ns and self._is_overtaken(value, each)
+            if each.acknowledged_ns > from_ns
+            and self._is_overtaken(value, each)
+            and self.is_owed(value)
         ]
 
     def unreached(self, due_ns: float = math.inf) -> int:
@@ -192,7 +219,9 @@ class Ledger:
         """Count the unreached inputs, without those that the program has plainly gone past."""
         return sum(
             not self._is_overtaken(value, each)
-            and not (self._is_committed(each) and each.sent_ns < self._newest_sent_ns[each.place])
+            and not (
+                self._is_committed(each) and each.sent_ns < self._newest_sent_ns.get(each.place, 0)
+            )
             for value, each in self._required(math.inf)
         )
 
@@ -229,7 +258,7 @@ class Ledger:
         """
         with self._lock:
             has_stalled_key = any(
-                each.sent_ns < self._newest_sent_ns[each.place]
+                each.sent_ns < self._newest_sent_ns.get(each.place, 0)
                 for value, each in self._required(time_ns)
                 if not self._is_overtaken(value, each)
             )
@@ -324,12 +353,28 @@ class Ledger:
                     times_ns = send["invoke_ns"], send["complete_ns"]
                     self._acknowledge(send["value"], *times_ns, send["partition"], send["offset"])
         elif table == b"output":
-            for output in (each for each in batch.to_pylist() if each["topic"] in self._bits):
+            for output in self._own_outputs(batch):
                 self._count(output)
                 self.with_ids += bool(output["ids"])
                 self.without_id = output["payload"] or self.without_id
                 for value in output["ids"]:
                     self._reach(value, self._bits[output["topic"]])
+
+    def _own_outputs(self, batch: pa.RecordBatch) -> list[dict[str, Any]]:
+        """Return the program's outputs, and take those of other stages that are its inputs."""
+        rows = batch.to_pylist()
+        for row in (each for each in rows if each["topic"] in self._spec.upstream):
+            place, time_ns = (row["topic"], row["partition"]), row["time_ns"]
+            for value in self._values_in(row):
+                if (known := self._inputs.get(value)) and known.sent_ns:
+                    known.repeats += 1
+                else:
+                    self._entered_ns[place] = time_ns
+                    self._enter(value, time_ns, time_ns, place, row["offset"])
+        return [each for each in rows if each["topic"] in self._bits]
+
+    def _values_in(self, row: Mapping[str, Any]) -> list[int]:
+        return list(row["ids"])
 
     def _count(self, output: Mapping[str, Any]) -> None:
         self.outputs += 1
@@ -343,13 +388,24 @@ class Ledger:
     def _acknowledge(
         self, value: int, sent_ns: int, acknowledged_ns: int, partition: int, offset: int | None
     ) -> None:
-        producer, topic = producer_of(value), self._spec.inputs[self._spec.input_number(value)]
+        if (topic := self._path.inputs[self._path.input_number(value)]) in self._spec.inputs:
+            self._enter(value, sent_ns, acknowledged_ns, (topic, partition), offset)
+
+    def _enter(
+        self,
+        value: int,
+        sent_ns: int,
+        acknowledged_ns: int,
+        place: tuple[str, int],
+        offset: int | None,
+    ) -> None:
+        producer, (topic, partition) = producer_of(value), place
         self.acknowledged += 1
         self._acknowledged_ns = max(self._acknowledged_ns, acknowledged_ns)
         self._last_acknowledged[producer] = max(value, self._last_acknowledged.get(producer, -1))
         entry = self._waiting[value] = self._inputs.setdefault(value, Input())
         entry.sent_ns, entry.acknowledged_ns = sent_ns, acknowledged_ns
-        entry.place, entry.offset = (topic, partition), offset
+        entry.place, entry.offset = place, offset
         entry.lane = producer, partition if topic in self._spec.spread_inputs else key_of(value)
         self._arrival_ns.setdefault(entry.place, 0)
         self._newest_sent_ns.setdefault(entry.place, 0)
@@ -361,7 +417,8 @@ class Ledger:
             self._arrived_in_wait.add((value, output))
             self.progress_ns = time.monotonic_ns()
         entry = self._inputs.setdefault(value, Input())
-        if entry.route & output & self._checked and not entry.is_repeated:
+        entry.repeats -= bool(entry.route & output & self._checked)
+        if entry.repeats < 0 and not entry.is_repeated:
             entry.is_repeated = True
             self.oddities["app-duplicate"] += 1
         self.oddities["app-phantom"] += producer_of(value) == UNUSED_PRODUCER and not entry.route
@@ -386,5 +443,5 @@ class Ledger:
             self.oddities["app-disorder"] += 1
         self.latency_s = (now_ns - sent_ns) / 1e9
         self._arrival_ns[place] = now_ns
-        self._newest_sent_ns[place] = max(self._newest_sent_ns[place], sent_ns)
+        self._newest_sent_ns[place] = max(self._newest_sent_ns.get(place, 0), sent_ns)
         self._newest_of_lane[entry.lane] = max(value, self._newest_of_lane.get(entry.lane, -1))

@@ -20,7 +20,7 @@ class OtherTopics:
 
     def __init__(self, spec: AppSpec, context: RunContext, admin: Admin) -> None:
         self._context, self._admin = context, admin
-        self._excluded = {*spec.inputs, *spec.side_inputs, *spec.outputs, *spec.readable_topics}
+        self._excluded = {*spec.tables, *spec.readable_topics}
 
     def pending(
         self, groups: Sequence[str], arrived: int, finder: IdFinder

@@ -5,6 +5,7 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 from harness.cluster.protocol.admin import Admin
@@ -13,7 +14,6 @@ from harness.core.app.model import DUMP, FEED, AppSpec
 from harness.core.wait import occurs
 from harness.core.workload import ClientSpec
 from harness.journals.app import AppEvent, ClientReplaced
-from harness.run.app.ledger import Ledger
 from harness.run.app.throttle import Throttle
 from harness.run.client_process import ClientProcess
 from harness.run.context import RunContext
@@ -35,6 +35,7 @@ class OwnClients:
     """The clients that gather the evidence about a program.
 
     Attributes:
+        follow: takes the histories of the producers and observers.
         settings: those that all of them get, besides `formats`.
         prepared: adds what the matching of inputs and outputs needs of a client.
         replaced_ns: when the latest was replaced.
@@ -44,10 +45,10 @@ class OwnClients:
     spec: AppSpec
     context: RunContext
     admin: Admin
-    ledger: Ledger
+    follow: Callable[[Sequence[Path]], None]
     throttle: Throttle
     formats: AppFormats
-    settings: Mapping[str, object]
+    settings: dict[str, object]
     record: Callable[[AppEvent], None]
     prepared: Callable[[ClientSpec], ClientSpec] = lambda client: client
     producers: list[ClientProcess] = field(default_factory=list)
@@ -63,7 +64,7 @@ class OwnClients:
         if self.producers:
             return
         self.producers = self._start([each for each in clients if each.role == "producer"])
-        self.ledger.follow(client.history for client in self.producers)
+        self.follow([client.history for client in self.producers])
         self.throttle.take(self.producers)
         if self.spec.input != FEED:
             occurs(
@@ -74,7 +75,7 @@ class OwnClients:
     def start_others(self, clients: Sequence[ClientSpec]) -> None:
         others = self._start([each for each in clients if each.role != "producer"])
         self.observers += [client for client in others if client.spec.role == "observer"]
-        self.ledger.follow(client.history for client in self.observers)
+        self.follow([client.history for client in self.observers])
 
     def _start(self, clients: Sequence[ClientSpec]) -> list[ClientProcess]:
         shared = {"cwd": os.getcwd(), "app_formats": asdict(self.formats), **self.settings}
@@ -127,7 +128,7 @@ class OwnClients:
             is_sending = counts.get("pending") and self.spec.input != FEED
             is_stuck = self._lasts(client, "acks", counts["ok"] if is_sending else None)
         else:
-            if self.spec.output_topics and time.monotonic() > self._ends_s + _ENDS_EVERY_S:
+            if self.spec.written_topics and time.monotonic() > self._ends_s + _ENDS_EVERY_S:
                 self._ends, self._ends_s = self._stable_ends(), time.monotonic()
             unread = self._unread(client, self._ends)
             places = [(topic, number) for topic, own in self._ends.items() for number in own]
@@ -154,7 +155,7 @@ class OwnClients:
         }
 
     def _stable_ends(self) -> Ends:
-        ends: Ends = {topic: {} for topic in self.spec.output_topics}
+        ends: Ends = {topic: {} for topic in self.spec.written_topics}
         places = [(t, n) for t in ends for n in range(self.context.cluster.partition_count(t))]
         for (topic, number), mark in self.admin.high_watermarks(places, stable=True).items():
             ends[topic][number] = mark.offset

@@ -2,6 +2,9 @@
 
 import math
 import time
+from collections.abc import Mapping
+from itertools import count
+from typing import Any
 
 import pyarrow as pa
 
@@ -17,6 +20,8 @@ _BEHIND_S = 2 * _COMMITS_S
 _OUTPUT_NS = 2_000_000_000
 """An output may be read this long after it was written."""
 _SESSION_S = 45.0
+_FIRST_UNSENT = 1 << 60
+"""The records of other stages need no ids, so they get numbers that no input has."""
 
 
 class ProgressLedger(Ledger):
@@ -31,8 +36,9 @@ class ProgressLedger(Ledger):
         is_in_doubt: the latest comparison found new differences, which a stall would cause too.
     """
 
-    def __init__(self, spec: AppSpec) -> None:
-        super().__init__(spec)
+    def __init__(self, spec: AppSpec, path: AppSpec | None = None) -> None:
+        super().__init__(spec, path)
+        self._values = count(_FIRST_UNSENT)
         self.confirmed: set[int] = set()
         self.last_sequence = self._changed_ns = 0
         self.is_in_doubt = False
@@ -43,7 +49,10 @@ class ProgressLedger(Ledger):
     def note(self, event: AppEvent) -> None:
         super().note(event)
         with self._lock:
-            if isinstance(event, AppCommits):
+            if isinstance(event, AppCommits) and (event.topic or FEED) in (
+                FEED,
+                *self._spec.inputs,
+            ):
                 now_s = time.monotonic()
                 self._passed_s = now_s if now_s > self._committed_s + _COMMITS_S else self._passed_s
                 self._committed_s = now_s
@@ -77,11 +86,15 @@ class ProgressLedger(Ledger):
         if self._spec.input == FEED:
             self.confirmed.add(value)
 
+    def _values_in(self, row: Mapping[str, Any]) -> list[int]:
+        del row
+        return [next(self._values)]
+
     def _take(self, batch: pa.RecordBatch) -> None:
         if batch.schema.metadata[b"table"] != b"output":
             super()._take(batch)
             return
-        outputs, now_s = batch.to_pylist(), time.monotonic()
+        outputs, now_s = self._own_outputs(batch), time.monotonic()
         for output in outputs:
             self._count(output)
         self.with_ids = self.outputs

@@ -55,7 +55,7 @@ def observations(
 
 def hidden_topics(spec: AppSpec, named: Iterable[str]) -> Iterator[str]:
     """Name the topics in which the program may expect the data of the real cluster."""
-    given = {*spec.inputs, *spec.side_inputs, *spec.outputs, *spec.readable_topics}
+    given = {*spec.tables, *spec.readable_topics}
     if names := sorted(name for name in named if name not in given and not name.startswith("__")):
         yield (
             f"It also uses {_printable(', '.join(names).encode())}, but sees only topics of the "

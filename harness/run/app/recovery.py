@@ -3,7 +3,7 @@
 import math
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from harness.core.app.model import Application
 from harness.core.errors import WaitTimeout
@@ -55,7 +55,7 @@ class Recovery:
     Attributes:
         can_judge: given the last acknowledgement before a wait, returns whether the cluster, the
             input and the readers of the output have all worked.
-        hangs: those that it has ended by a restart.
+        hangs: those that a restart has ended, in any stage.
         has_baseline: until then, the program may leave keys or outputs out on purpose.
         boundary_ns: the latest `catch_up` waited for the inputs up to this time.
         disturbed_ns: a wait for commits needs one after this time, such as that of a heal.
@@ -175,7 +175,7 @@ class Recovery:
             hang = AppHang(time_ns=now_ns, still_s=round(lacking_s, 1), left=self.members.group)
         self.members.forget()
         self.say(f"The program has done {hang}, and is restarted.")
-        self.hangs.append(hang)
+        self.hangs.append(replace(hang, stage=self.app.spec.name or None))
         self.record(hang)
         self.instances.restart(stacks=stacks_name(len(self.hangs)))
 

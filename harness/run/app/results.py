@@ -10,7 +10,7 @@ from pathlib import Path
 from harness.app_records.dumps import DumpReader
 from harness.core.app.event_clock import CLOSING_INPUTS
 from harness.core.app.formats import AppFormats
-from harness.core.app.model import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Application
+from harness.core.app.model import DUMP, ENDPOINT, FEED, STUCK_AFTER_S, Fed
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.wait import occurs, pause
 from harness.core.workload import ClientSpec
@@ -21,9 +21,10 @@ from harness.journals.output_checks import check_line, why_blind
 from harness.run.app.comparer import Comparer
 from harness.run.app.control import CALM_S, LOST_S, Control
 from harness.run.app.endpoint import RecordingEndpoint
+from harness.run.app.path_recovery import PathRecovery
 from harness.run.app.progress import ProgressLedger
-from harness.run.app.recovery import Recovery
 from harness.run.app.tables import Table, TopicTable
+from harness.run.app.throttle import Throttle
 from harness.run.context import RunContext
 
 _DRAIN_S, _QUIET_S = 60.0, 1.0
@@ -49,11 +50,12 @@ class ResultWatch:
         hides_start: the baseline is right with the early inputs, and also without them.
     """
 
-    app: Application
+    app: Fed
     context: RunContext
     formats: AppFormats
     ledger: ProgressLedger
-    recovery: Recovery
+    recovery: PathRecovery
+    throttle: Throttle
     endpoint: RecordingEndpoint | None
     dump_problem: Callable[[], str]
     record: Callable[[AppEvent], None]
@@ -243,7 +245,7 @@ class ResultWatch:
         if spec.close_windows_s and clock:
             clock = clock.after_jump(spec.close_windows_s, ledger.last_sequence)
             self.formats, self._closing_ms = replace(self.formats, clock=clock), clock.floor_ms
-            self.recovery.throttle.close_windows(clock)
+            self.throttle.close_windows(clock)
             due = count + CLOSING_INPUTS * self.formats.producers
             if not self._occurs(lambda: self.app.acknowledged_inputs() >= due, _DRAIN_S, "inputs"):
                 self._problem = "The inputs that close the windows were not all acknowledged."

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -15,7 +16,7 @@ from harness.cluster.docker.containers import NodeContainer
 from harness.cluster.docker.service_dependency import ServiceDependency
 from harness.core.app.dependencies import ENDPOINT_SERVICE, RELAY_GREETING
 from harness.core.app.formats import AppSetup
-from harness.core.app.model import AppSpec
+from harness.core.app.model import DUMP, FEED, AppSpec
 from harness.core.app.queries import Queries
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
@@ -34,7 +35,7 @@ _LANE_NICENESS = 10
 
 
 class Surroundings:
-    """Starts them, and creates the `runtime` of the program.
+    """Starts them, and creates the runtime of each program.
 
     Attributes:
         variables: the environment of the program and of the setup, feed and dump commands.
@@ -48,9 +49,15 @@ class Surroundings:
         self._compose: AppServices | None = getattr(cluster, "services", None)
         self._services = read_compose_cluster(cluster.spec).other_services if self._compose else {}
         self._dependencies: dict[str, ServiceDependency] = {}
+        self._seen_by: dict[tuple[str, str], ServiceDependency] = {}
+        self._runtimes: dict[str | None, ServiceRuntime] = {}
+        self._niceness = _LANE_NICENESS * bool(lane)
+        # A dump reads the state of its own stage.
+        dumped = max(spec.programs, key=lambda each: DUMP in each.outputs)
+        (state := folder / "state" / dumped.name).mkdir(exist_ok=True)
         self.variables = {
             "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
-            "APP_STATE_ROOT": str(folder / "state"),
+            "APP_STATE_ROOT": str(state),
             "APP_LANE": str(lane),
         }
         if cluster.entrance:
@@ -73,26 +80,32 @@ class Surroundings:
         elif self.registry_url and "@" not in self.registry_url:
             # Variables are stored, so they cannot have a password.
             self.variables["SCHEMA_REGISTRY_URL"] = self.registry_url
-        self.runtime: CommandRuntime | ServiceRuntime
-        if spec.service and self._compose:
-            self.runtime = ServiceRuntime(self._compose, spec.service, spec.instances, folder)
-        else:
-            command = (spec.command or "").replace("{bootstrap}", cluster.bootstrap)
-            self.runtime = CommandRuntime(
-                command, with_credentials(self.variables), folder, _LANE_NICENESS * bool(lane)
+
+    def runtime_of(self, program: AppSpec, bootstrap: str) -> CommandRuntime | ServiceRuntime:
+        """A stage has a folder of its own, for its logs and below APP_STATE_ROOT."""
+        folder, state = self._folder / program.name, self._folder / "state" / program.name
+        folder.mkdir(exist_ok=True)
+        if (service := program.service) and self._compose:
+            self._runtimes[service] = ServiceRuntime(
+                self._compose, service, program.instances, folder
             )
+            return self._runtimes[service]
+        own = {"KAFKA_BOOTSTRAP_SERVERS": bootstrap, "APP_STATE_ROOT": str(state)}
+        command = (program.command or "").replace("{bootstrap}", bootstrap)
+        return CommandRuntime(
+            command, with_credentials(self.variables | own), folder, self._niceness
+        )
 
     @property
     def registries(self) -> list[str]:
         """The services at the host of --app-registry; none if it is outside the run."""
         return services_at(self._spec.registry_host or "", self._services)
 
-    def own_servers(self) -> list[Address]:
+    def own_servers(self, bootstrap: str) -> list[Address]:
         """Return those that a command is told of."""
-        brokers = self.variables["KAFKA_BOOTSTRAP_SERVERS"].split(",")
         urls = [text for name, text in self.variables.items() if name.endswith("_URL")]
-        urls += (f"//{each.strip().rpartition('//')[2]}" for each in brokers)
-        return [] if self._spec.service else list(map(_address_in, urls))
+        urls += (f"//{each.strip().rpartition('//')[2]}" for each in bootstrap.split(","))
+        return list(map(_address_in, urls))
 
     def start_followers(self) -> None:
         """Start the services that depend on the program. Call it once its instances have started.
@@ -100,7 +113,7 @@ class Surroundings:
         It waits for their conditions, such as `service_healthy`, and raises ClusterBroken.
         """
         if self._compose:
-            self._dependencies = self._compose.start_followers(self._program) | self._dependencies
+            self._dependencies = self._compose.start_followers() | self._dependencies
 
     def feed_settings(self, url: str) -> dict[str, object]:
         """Return the settings with which the feeder reaches a URL."""
@@ -110,12 +123,12 @@ class Surroundings:
 
     def _urls(self, url: str, greeting: str | None = None) -> list[str]:
         """Return the addresses of a URL for this machine: one per container or `{instance}`."""
-        parts, numbers, services = urlsplit(url), range(self._spec.instances), self._compose
+        parts, numbers, services = urlsplit(url), range(self._fed.instances), self._compose
         names = services_at(parts.hostname or "", self._services)
         if not names or services is None:
             return list(dict.fromkeys(url.replace("{instance}", str(n)) for n in numbers))
-        if names[0] == self._spec.service:
-            networks = self._program()[: len(numbers)]
+        if names[0] == self._fed.service:
+            networks = self._networks(self._fed)[: len(numbers)]
         else:
             networks = [services.network_of(services.dependency_containers()[names[0]])]
         _, port = _address_in(url)
@@ -130,34 +143,44 @@ class Surroundings:
         """Return whether a URL leads to the program, and not to another service."""
         return services_at(urlsplit(url).hostname or "", self._services)[:1] in (
             [],
-            [self._spec.service],
+            [self._fed.service],
         )
 
-    def used_services(self) -> list[str]:
+    @property
+    def _fed(self) -> AppSpec:
+        """The program that a feed may call."""
+        return max(self._spec.programs, key=lambda each: FEED in each.inputs)
+
+    def used_services(self, program: AppSpec) -> list[str]:
         """A registry is left out: clients cache its schemas, and it may not store them."""
         return [
             name
-            for name, dependency in sorted(self._dependencies.items())
+            for name in sorted(self._dependencies)
             if name not in self.registries
             and not is_registry(name, self._services[name])
-            and dependency.is_used()
+            and self._used_by(program, name).is_used()
         ]
 
-    def dependency(self, service: str) -> ServiceDependency:
+    def dependency(self, program: AppSpec, service: str) -> ServiceDependency:
         if service not in self._dependencies:
             raise NotInjected(f"The run has not started a service {service}.")
         # This finds the port to probe.
-        self._dependencies[service].is_used()
-        return self._dependencies[service]
+        (dependency := self._used_by(program, service)).is_used()
+        return dependency
 
-    def _program(self) -> Sequence[NodeContainer]:
-        return self.runtime.networks() if isinstance(self.runtime, ServiceRuntime) else []
+    def _used_by(self, program: AppSpec, service: str) -> ServiceDependency:
+        new = self._dependencies[service].of_program(partial(self._networks, program))
+        return self._seen_by.setdefault((program.name, service), new)
+
+    def _networks(self, program: AppSpec) -> Sequence[NodeContainer]:
+        runtime = self._runtimes.get(program.service)
+        return runtime.networks() if runtime else []
 
     def _start_endpoint(
         self, address: str, setup: AppSetup, context: RunContext
     ) -> RecordingEndpoint:
         container = None
-        if self._spec.service and self._compose:
+        if any(each.service and each.endpoint for each in self._spec.programs) and self._compose:
             container = self._compose.container(ENDPOINT_SERVICE)
         log = self._folder.resolve() / "endpoint.log"
         finder = IdFinder(setup.formats, context.run_id)
@@ -174,7 +197,7 @@ class Surroundings:
 
     def _start_services(self, services: AppServices) -> None:
         self.variables["COMPOSE_PROJECT_NAME"] = services.project.name
-        self._dependencies = services.start_dependencies(self._program)
+        self._dependencies = services.start_dependencies()
 
     def _registry_url(self, given: str) -> str:
         return self._urls(given if "://" in given else registry_url(given, self._services))[0]

@@ -126,7 +126,8 @@ class Throttle:
         if is_working and self.full_since_ns and self._healthy_seconds[-1:] != [int(now_s)]:
             self._healthy_seconds.append(int(now_s))
         # Every instance, and one that joins, may be filling a batch as large as the largest so far.
-        limit = max(_BACKLOG_S * self._at(1), (self._spec.instances + 1) * self._batch)
+        instances = sum(each.instances for each in self._spec.programs)
+        limit = max(_BACKLOG_S * self._at(1), (instances + 1) * self._batch)
         with self._lock:
             backlog = self._ledger.backlog()
             self._is_behind = backlog > (limit / 2 if self._is_behind else limit)

@@ -5,6 +5,7 @@ import time
 from harness.core.errors import UsageError
 from harness.core.proxy_rule import GatewayRule
 from harness.core.wait import occurs
+from harness.journals.app import program_folder
 from harness.run.app import readiness
 from harness.run.app.command_runtime import log_file
 from harness.run.app.session import AppSession
@@ -19,7 +20,7 @@ def try_connection(app: AppSession, context: RunContext) -> None:
     Raises:
         UsageError: it has not come through the gateway, or has connected to another Kafka.
     """
-    runtime, entrance = app.around.runtime, context.cluster.open_entrance()
+    runtime, entrance = app.runtime, app.entrance or context.cluster.open_entrance()
     rule, begin_s = GatewayRule(entrance), time.monotonic()
 
     def has_connected() -> bool:
@@ -50,6 +51,6 @@ def try_connection(app: AppSession, context: RunContext) -> None:
             "KAFKA_CLIENT_PROPERTIES, and connect when it starts. If it only starts slowly, raise "
             "--app-ready-within.",
             *(f"  {line}" for line in entrance.gateway.warnings()),
-            *readiness.log_tail(log_file(context.run_dir.path / "app", 0)),
+            *readiness.log_tail(log_file(context.run_dir.path / program_folder(app.spec.name), 0)),
         ]
-        raise UsageError("\n".join(lines))
+        raise UsageError(app.named("\n".join(lines)))

@@ -19,6 +19,7 @@ from tests.spark.stories import (
     operations,
     order,
     ownership,
+    pipelines,
     probed_commits,
     rare_causes,
     results,
@@ -63,5 +64,6 @@ STORIES = (
     *unrelated_faults.STORIES,
     *machine.STORIES,
     *applications.STORIES,
+    *pipelines.STORIES,
     *results.STORIES,
 )

@@ -23,5 +23,5 @@ def app_crash(app_crashes: DataFrame) -> DataFrame:
     return offences(
         app_crashes,
         time_ns="crashed_ns",
-        detail=columns("instance", "crash", "fault_id", nearest_fault="fault"),
+        detail=columns("instance", "crash", "stage", "fault_id", nearest_fault="fault"),
     )

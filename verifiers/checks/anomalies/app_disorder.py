@@ -32,5 +32,5 @@ def app_disorder(app_disorder: DataFrame) -> DataFrame:
     return offences(
         app_disorder,
         span=input_span(),
-        detail=places | columns("key", "fault_id", nearest_fault="fault"),
+        detail=places | columns("key", "stage", "fault_id", nearest_fault="fault"),
     )

@@ -34,6 +34,7 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
     - pending: it is unconsumed in another topic, such as a retry topic.
     - unfinished: the final read of the output is incomplete, or the wait for it was cut short.
     - output-lost: an output topic had it during the run, and no longer has it.
+    - allowed: the stage of a pipeline that has lost it is at-most-once.
     - vanished: the dump had it during the run, and no longer has it.
     - skipped: the program's group has committed past it.
     - dropped: a later input with its key has reached the output.
@@ -52,6 +53,7 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
             "missing_from",
             "pending_in",
             "own_stop",
+            "stage",
             "fault_id",
             nearest_fault="fault",
             committed_offset="committed",

@@ -25,5 +25,5 @@ def app_phantom(app_phantoms: DataFrame) -> DataFrame:
         app_phantoms,
         kind=F.when(F.col("type").isNull(), "unsent").otherwise("failed"),
         time_ns="first_ns",
-        detail=columns("key", "outputs"),
+        detail=columns("key", "outputs", "stage"),
     )

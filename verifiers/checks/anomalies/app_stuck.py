@@ -51,7 +51,7 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
             until_ns=F.col("until_ns"), waited_s=hung_s, limit_s=hung_s,
             span=input_span(F.col("until_ns"), since_ns=F.col("from_ns")),
         ),
-        detail={"still_s": hung_s} | columns("fault_id", nearest_fault="fault"),
+        detail={"still_s": hung_s} | columns("stage", "fault_id", nearest_fault="fault"),
     )  # fmt: skip
     unreached = offences(
         app_absent.where(is_unreached),
@@ -66,6 +66,7 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
             "key",
             "group",
             "still_s",
+            "stage",
             "fault_id",
             nearest_fault="fault",
             committed_offset="committed",

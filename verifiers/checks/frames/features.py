@@ -29,7 +29,7 @@ _INPUT = struct(
     _SEND, key=INT, type=TEXT, copies=LONG, position=LONG, outputs=LONG, repeats=LONG,
     repeated_in=INT, first_ns=LONG, in_topic_ns=LONG, last_ns=LONG,
 )
-_SUSPECT_INPUT = struct(_INPUT, fault_id=TEXT, fault=TEXT, time_ns=LONG)
+_SUSPECT_INPUT = struct(_INPUT, fault_id=TEXT, fault=TEXT, time_ns=LONG, stage=TEXT)
 declare(
     "app_inputs",
     "One row per id that was sent to your program, or is in one of its outputs.",
@@ -56,13 +56,15 @@ declare(
     "app_hangs",
     "The times in which your program stayed up and did no work, until the run restarted it. `kind` "
     "is that of `app-stuck`.",
-    struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, fault_id=TEXT, fault=TEXT),
+    struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, fault_id=TEXT, fault=TEXT,
+           stage=TEXT),
     feature=APPLICATION,
 )
 declare(
     "app_crashes",
     "The crashes of your program. `crash` is the signal, or the line of its log that shows it.",
-    struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG, fault_id=TEXT, fault=TEXT),
+    struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG, fault_id=TEXT, fault=TEXT,
+           stage=TEXT),
     feature=APPLICATION,
 )
 declare(
@@ -83,7 +85,7 @@ declare(
 declare(
     "app_phantoms",
     "The `app_inputs` that are in an output, although they were never sent or their send failed.",
-    _INPUT, feature=APPLICATION,
+    struct(_INPUT, stage=TEXT), feature=APPLICATION,
 )
 declare(
     "app_wrong_rows",

@@ -13,11 +13,13 @@ import pyarrow.compute as pc
 
 from harness.core.app.model import FEED, KEY_BURST, KEYS
 from harness.core.op import SEQUENCE_BITS
+from verifiers.facts.app import stages
 from verifiers.facts.history.recorded import FOREIGN_PROBLEMS
 from verifiers.facts.scanning.scan import Flags, Numbers, codes, is_one_of, numbers, starts_of
 from verifiers.spark.arrow import BatchFunction
+from verifiers.spark.places import OFFSET_BITS
 
-NULL = np.iinfo(np.int64).max
+NULL = stages.NULL
 TYPES = ("ok", "info", "fail")
 """The values of `outcome`, from 0."""
 
@@ -36,7 +38,8 @@ class Output:
     """One output of a program.
 
     Attributes:
-        output, bit: its index from 0, and the same as a bit set.
+        output, bit: its index from 0, and the same as a bit set. A link between the stages of a
+            pipeline comes after the outputs, and has no bit.
         is_checked: its repeats and its order count. Those of an optional endpoint do not.
         awaited_ns: the end of the wait for the program.
         input_topic, input_topics: the program's first input, and that of each producer.
@@ -89,6 +92,9 @@ def arrived(batch: pa.RecordBatch, outputs: Mapping[str, Output]) -> Evidence:
         live = {"value": value, "first_ns": seen_ns, "seen_in": seen_in}
         if not output.is_dump:
             live["in_topic_ns"] = seen_ns
+        if not output.bit:
+            place = numbers(records, "partition")[0] << OFFSET_BITS | numbers(records, "offset")[0]
+            final["place"], live = place[record], {"value": value, "link_ns": seen_ns}
         # The id of an unknown producer belongs to the first input.
         topics = [*output.input_topics, output.input_topic]
         producer = (value >> SEQUENCE_BITS).clip(-1, len(topics) - 1)
@@ -113,25 +119,35 @@ def scattering(evidence: Callable[[pa.RecordBatch], Evidence], tasks: int) -> Ba
     return scatter
 
 
-def join(batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    """Yield a packed row for each topic, with the columns of `join.joined` for its ids."""
+def join(
+    batches: Iterator[pa.RecordBatch], paths: Mapping[str, stages.Path]
+) -> Iterator[pa.RecordBatch]:
+    """Yield a packed row for each topic, with the columns of `join.joined` for its ids.
+
+    `paths` has the topics of pipelines.
+    """
     by_topic: dict[str, list[Columns]] = {}
     for batch in batches:
         for topic, columns in unpacked(batch):
             by_topic.setdefault(topic, []).append(columns)
     for topic, parts in by_topic.items():
-        ids = _by_id(parts)
+        path = paths.get(topic)
+        ids, counts, positions = _by_id(parts, path)
         is_fed = (ids["outcome"] == TYPES.index("ok")) & topic.endswith(FEED)
         ids["copies"] = np.where(is_fed, 1, ids["copies"])
         ids["position"] = np.where(is_fed, ids["value"], ids["offset"])
         ids["key"] = (ids["value"] & (1 << SEQUENCE_BITS) - 1) // KEY_BURST % KEYS
+        ids |= stages.attributed(ids, counts, positions, path) if path else {}
         yield _packed(0, topic, ids)
 
 
-def _by_id(parts: Sequence[Columns]) -> Columns:
+def _by_id(parts: Sequence[Columns], path: stages.Path | None) -> tuple[Columns, Numbers, Numbers]:
+    """Also return the number of records with each id and their first position, by output."""
     value = np.sort(np.concatenate([part["value"] for part in parts]))
     value = value[starts_of([value])]
     size, outputs = len(value), 1 + max(int(np.max(part.get("output", 0))) for part in parts)
+    outputs = path.places if path else outputs
+    positions = np.full(outputs * size if path else 0, NULL)
     ids = {name: np.full(size, NULL) for name in _LOWEST}
     ids |= {name: np.zeros(size, np.int64) for name in (*_BIT_SETS, "copies")}
     last_ns, records = np.full(size, -NULL), np.zeros(outputs * size, np.int64)
@@ -144,18 +160,22 @@ def _by_id(parts: Sequence[Columns]) -> Columns:
             ids[name][at[part[name] != 0]] |= np.bitwise_or.reduce(part[name])
         if "offset" in part:
             np.add.at(ids["copies"], at, 1)
-        if "first_ns" in part:
-            np.maximum.at(last_ns, at, part["first_ns"])
+        for name in part.keys() & {"first_ns", "link_ns"}:
+            np.maximum.at(last_ns, at, part[name])
+        if "place" in part:
+            np.minimum.at(positions, part["output"] * size + at, part["place"])
         if "output" in part:
             np.add.at(records, part["output"] * size + at, 1)
-    by_output = records.reshape(outputs, size)
-    return ids | {
+    counts = records.reshape(outputs, size)
+    by_output = counts[: path.ends] if path else counts
+    ids |= {
         "value": value,
         "last_ns": np.where(last_ns == -NULL, NULL, last_ns),
         "outputs": by_output.sum(0),
         "repeats": by_output.max(0),
         "repeated_in": by_output.argmax(0),
     }
+    return ids, counts, positions.reshape(-1, size)
 
 
 def taken(columns: Columns, rows: Flags | Numbers) -> Columns:
@@ -166,6 +186,12 @@ def as_rows(topic: str, ids: Columns, schema: pa.Schema) -> pa.RecordBatch:
     columns = {name: pa.array(column, mask=column == NULL) for name, column in ids.items()}
     columns["topic"] = pa.repeat(topic, len(ids["value"]))
     columns["type"] = pa.array(TYPES).take(columns["outcome"])
+    if read_at := [ids[name] for name in ids if name.startswith("read_at_")]:
+        flat = np.stack(read_at, 1).ravel()
+        starts = pa.array(np.arange(0, len(flat) + 1, len(read_at)), pa.int32())
+        columns["read_at"] = pa.ListArray.from_arrays(starts, pa.array(flat, mask=flat == NULL))
+    for field in (each for each in schema if each.name not in columns):
+        columns[field.name] = pa.nulls(len(ids["value"]), field.type)
     return pa.record_batch(columns).select(schema.names).cast(schema)
 
 

@@ -12,7 +12,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import ArrayType, BinaryType
 
 from harness.core.app.outputs import bits_of
-from verifiers.facts.app import arrays
+from verifiers.facts.app import arrays, stages
 from verifiers.facts.causes.window import END_NS
 from verifiers.facts.history.recorded import History, producer_of
 from verifiers.facts.scanning.scan import Flags, scan
@@ -36,6 +36,7 @@ _IDS_SCHEMA = struct(
     topic=TEXT, value=LONG, partition=INT, invoke_ns=LONG, complete_ns=LONG, offset=LONG,
     in_topic_ns=LONG, final_in=LONG, seen_in=LONG, first_ns=LONG, last_ns=LONG, copies=LONG,
     outputs=LONG, key=INT, type=TEXT, repeats=LONG, repeated_in=INT, position=LONG,
+    entered=LONG, left=LONG, repeated_by=INT, is_allowed=INT, read_at=ArrayType(LONG),
 )  # fmt: skip
 ROWS_PER_TASK = 1_000_000
 """A task holds its evidence in memory."""
@@ -49,8 +50,8 @@ def _outputs_of(members: Sequence[JobRun]) -> list[arrays.Output]:
             topic=member.named(name),
             input_topic=member.named(app.spec.input),
             output=number,
-            is_dump=name not in app.spec.output_topics,
-            bit=bits_of([name], app.spec.outputs),
+            is_dump=name not in app.spec.written_topics,
+            bit=bits_of({name} - {*app.spec.links}, app.spec.outputs),
             is_checked=app.spec.is_checked(name),
             awaited_ns=app.awaited.time_ns if app.awaited else END_NS,
             input_topics=[
@@ -59,7 +60,7 @@ def _outputs_of(members: Sequence[JobRun]) -> list[arrays.Output]:
         )
         for member in members
         if (app := member.run.app)
-        for number, name in enumerate(app.spec.outputs)
+        for number, name in enumerate(stages.places_of(app.spec))
     ]
 
 
@@ -87,6 +88,12 @@ def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> Dat
     deleted = {topic: list[tuple[int, int, int]]() for topic in topics} | {
         m.named(app.spec.input): app.deleted_after_commit() for m in members if (app := m.run.app)
     }
+    paths = {
+        m.named(topic): stages.path_of(app.spec, topic)
+        for m in members
+        if (app := m.run.app) and app.spec.stages
+        for topic in app.spec.inputs
+    }
     tasks, place = 1 + rows // ROWS_PER_TASK, ("topic", "value", "partition")
     sources = {
         "send": (
@@ -95,7 +102,7 @@ def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> Dat
         ),
         "final": ((*place, "offset", "problem"), partial(arrays.logged, topics=topics)),
         "output": (
-            ("topic", "ids", "is_final", "time_ns"),
+            ("topic", "ids", "is_final", "time_ns", *(("partition", "offset") if paths else ())),
             partial(arrays.arrived, outputs=outputs),
         ),
     }
@@ -103,7 +110,8 @@ def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> Dat
         scan(history, dataset, columns, arrays.scattering(evidence, tasks), _PACKED_SCHEMA)
         for dataset, (columns, evidence) in sources.items()
     ]
-    return map_in_arrow(union(parts).repartitionById(tasks, "task"), arrays.join, _PACKED_SCHEMA)
+    shuffled = union(parts).repartitionById(tasks, "task")
+    return map_in_arrow(shuffled, partial(arrays.join, paths=paths), _PACKED_SCHEMA)
 
 
 def each_part(

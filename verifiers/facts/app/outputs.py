@@ -128,7 +128,14 @@ def ambiguous_lines(outputs: DataFrame, apps: Sequence[tuple[JobRun, AppRecord]]
         if not (app.spec.queries and app.spec.queries.expect)
     }
     ordered = [name for name, spec in dumps.items() if spec.ordered]
-    unique = [name for name, spec in dumps.items() if spec.guarantee != "at-least-once"]
+    unique = [
+        name
+        for name, spec in dumps.items()
+        if any(
+            each.guarantee != "at-least-once" and name.endswith(each.outputs)
+            for each in (spec, *spec.programs)
+        )
+    ]
     if not ordered and not unique:
         return {}
     mentions = F.regexp_count(F.col("payload").cast("string"), F.lit(ID_PATTERN))

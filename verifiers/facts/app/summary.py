@@ -10,6 +10,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, Row
 from pyspark.sql import functions as F
 
+from harness.core.app.queries import RESULT
 from harness.core.support.grouping import by_key
 from harness.journals.records import as_json
 from harness.journals.verdict_sections import AppCause, AppSection
@@ -28,6 +29,7 @@ _TRAITS = {
     "missing_from": "",
     "pending_in": "",
     "own_stop": "",
+    "stage": "",
     "is_partial": False,
     "is_calm": False,
     "is_overwritten": False,
@@ -44,6 +46,7 @@ class Counted:
 
     totals: Counter[str] = field(default_factory=Counter)
     by_output: Counter[str] = field(default_factory=Counter)
+    by_stage: Counter[tuple[str, int]] = field(default_factory=Counter)
     latency: list[Sequence[float]] = field(default_factory=list)
 
 
@@ -58,6 +61,7 @@ def count(member: JobRun, tallies: Sequence[Tally], bin_ns: int) -> Counted:
     for each in tallies:
         counted.totals.update(each.totals)
         counted.by_output.update(each.by_output)
+        counted.by_stage.update(each.by_stage)
     if not any(each.latencies.num_rows for each in tallies):
         return counted
     cells = pa.concat_tables(each.latencies for each in tallies).sort_by("ns")
@@ -108,7 +112,9 @@ def section(
         _cause(member, app, rows, by_id.get(rows[0]["fault_id"]))
         for rows in by_key(groups, itemgetter("anomaly", *_TRAITS, "fault_id")).values()
     ]
+    stages: AppSection = {"stages": _stages(app, counted, causes)} if app.spec.stages else {}
     return {
+        **stages,
         "guarantee": app.spec.guarantee,
         "ordered": app.spec.ordered,
         "inputs": totals["arrived"] + missing,
@@ -116,7 +122,7 @@ def section(
         "required": [list(names) for names in required.rule],
         "reads_from_start": required.reads_from_start,
         "by_output": {name: counted.by_output[name] for name in app.spec.outputs},
-        "repeated": totals["repeated"],
+        "repeated": totals["repeated_at_end"],
         "not_due": max(0, totals["tested"] - totals["arrived"] - missing),
         "lost_by_kafka": max(0, totals["lost_by_kafka"] - expired),
         "causes": sorted(causes, key=lambda cause: (-cause["count"], cause["fault_id"] or "")),
@@ -125,9 +131,38 @@ def section(
     }
 
 
+def _stages(
+    app: AppRecord, counted: Counted, causes: Sequence[AppCause]
+) -> dict[str, dict[str, int]]:
+    """With queries, only the records of the last comparison can be counted."""
+    tables = app.comparisons[-1].tables if app.comparisons else {}
+    lost = Counter[str | None]()
+    for cause in causes:
+        lost[cause.get("stage")] += cause["count"] * (cause["anomaly"] == "app-missing")
+
+    def rows(names: Sequence[str]) -> int:
+        return sum(tables[name].rows for name in names if name in tables)
+
+    return {
+        each.name: {"entered": rows(each.inputs), "left": rows(each.outputs)}
+        if app.spec.queries
+        else {
+            "entered": counted.by_stage["entered", number],
+            "left": counted.by_stage["left", number],
+            "lost": lost[each.name],
+            "repeated": counted.by_stage["added", number],
+        }
+        for number, each in enumerate(app.spec.programs)
+    }
+
+
 def _cause(
-    member: JobRun, app: AppRecord, rows: Sequence[Row], suspect: Suspect | None
+    member: JobRun, path: AppRecord, rows: Sequence[Row], suspect: Suspect | None
 ) -> AppCause:
+    stage = rows[0]["stage"] or None
+    if rows[0]["anomaly"] == RESULT and suspect:
+        stage = next((case.stage for case in path.cases if suspect.fault_id in case.faults), None)
+    app = path.of_stage(stage)
     is_skipped = rows[0]["kind"] == "skipped"
     commits = [
         app.commit_past(member.own(row["topic"]), row["partition"], row["last"])
@@ -137,8 +172,9 @@ def _cause(
     last = max(filter(None, commits), key=lambda commit: commit.time_ns, default=None)
     # While its victim is down, nothing commits the victim's partitions.
     is_earlier = last and suspect and last.time_ns <= suspect.at_ns + _SAMPLE_NS
+    last = last or (app.commits[-1] if is_skipped and app.spec.upstream and app.commits else None)
     is_unreached = rows[0]["anomaly"] == "app-missing" and rows[0]["kind"] is None
-    return {
+    cause: AppCause = {
         "anomaly": "app-stuck" if is_unreached else rows[0]["anomaly"],
         "kind": rows[0]["kind"] or "",
         "count": sum(row["count"] for row in rows),
@@ -154,3 +190,4 @@ def _cause(
         "is_overwritten": rows[0]["is_overwritten"],
         "is_reset": rows[0]["is_reset"],
     }
+    return {**cause, "stage": stage} if stage else cause

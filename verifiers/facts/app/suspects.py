@@ -4,7 +4,7 @@
 Except for `disorder`, the ids that `tally.suspects_in` selects give the same rows as all ids.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict
 
 from pyspark.sql import Column, DataFrame, SparkSession, Window
@@ -14,6 +14,7 @@ from pyspark.sql.types import ArrayType, MapType
 from harness.core.app.model import VANISHED
 from harness.core.app.outputs import bits_of, output_text
 from harness.journals.app import AppHang
+from verifiers.facts.app import stages
 from verifiers.facts.app.join import topic_of_id
 from verifiers.facts.app.outputs import Required
 from verifiers.facts.causes.app import own_stops, suspects
@@ -31,7 +32,7 @@ NEAR_NS = 10 * S
 _SUSPECT = struct(
     fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG, is_case=BOOL
 )  # fmt: skip
-_REQUIREMENT = struct(bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL)
+_REQUIREMENT = struct(bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL, feeding=LONG)
 _PENDING_SCHEMA = struct(topic=TEXT, value=LONG, pending_in=TEXT)
 _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
@@ -39,11 +40,12 @@ _RUNS_SCHEMA = struct(
     commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
     kept_load=BOOL, begun=MapType(INT, LONG), is_spread=BOOL, alternatives=ArrayType(LONG),
     divided=ArrayType(LONG), calm_from_ns=LONG, calm_until_ns=LONG, records_vanished=BOOL,
-    stops=ArrayType(struct(at_ns=LONG, why=TEXT)), read_ns=LONG,
+    stops=ArrayType(struct(at_ns=LONG, why=TEXT, stage=TEXT)), read_ns=LONG,
+    stages=ArrayType(struct(name=TEXT, may_lose=BOOL)), writers=ArrayType(TEXT), ends=INT,
 )  # fmt: skip
-_HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG)
+_HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, stage=TEXT)
 _ENDS_SCHEMA = struct(topic=TEXT, partition=INT, end=LONG, input=TEXT, until_ns=LONG)
-_CRASHES_SCHEMA = struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG)
+_CRASHES_SCHEMA = struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG, stage=TEXT)
 _VANISHED_SCHEMA = struct(vanished_topic=TEXT, topic=TEXT)
 
 
@@ -64,12 +66,9 @@ def runs_frame(
             app.awaited and f"{app.awaited.still_s:g}",
             app.is_read,
             app.spec.ordered,
-            list(app.spec.outputs),
+            list(stages.places_of(app.spec)),
             list(map(asdict, suspects(events[member.number], app))),
-            [
-                (partition, {"offset": offset, "group": member.named(group)})
-                for partition, (offset, group) in app.committed(topic).items()
-            ],
+            list(_commits(member, app, topic)),
             [_requirement(app, names) for names in required[member.number].rule],
             app.baseline is not None,
             list(expected.begun.items()),
@@ -78,14 +77,33 @@ def runs_frame(
             list(expected.divided),
             *app.calm_ns,
             bool(app.baseline and app.baseline.from_ns),
-            [{"at_ns": at_ns, "why": why} for at_ns, why in own_stops(events[member.number], app)],
+            [
+                {"at_ns": at_ns, "why": why, "stage": own.spec.name or None}
+                for own in app.programs
+                for at_ns, why in own_stops(events[member.number], own)
+            ],
             app.read.time_ns if app.read else END_NS,
+            [{"name": s.name, "may_lose": s.guarantee == "at-most-once"} for s in app.spec.stages],
+            [
+                next((stage.name for stage in app.spec.stages if name in stage.outputs), None)
+                for name in stages.places_of(app.spec)
+            ],
+            len(app.spec.outputs),
         )
         for member, app in apps
         for topic in app.spec.inputs
         for expected in [required[member.number].by_topic[member.named(topic)]]
     ]
     return F.broadcast(frame_of(spark, rows, _RUNS_SCHEMA))
+
+
+def _commits(member: JobRun, app: AppRecord, topic: str) -> Iterator[tuple[int, dict[str, object]]]:
+    """Yield the final offsets of each stage, in an input of the run and in the links."""
+    for number, own in enumerate(app.programs):
+        for name in (topic, *own.spec.upstream):
+            for partition, (offset, group) in own.committed(name).items():
+                key = stages.commit_key(app.spec, number, name, partition)
+                yield key, {"offset": offset, "group": member.named(group)}
 
 
 def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
@@ -96,6 +114,7 @@ def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
         "topic_bits": bits_of(set(names) & set(app.spec.output_topics), outputs),
         "text": output_text(names) if set(names) != set(outputs) else None,
         "is_awaited": any(set(each) <= set(names) for each in awaited),
+        "feeding": stages.feeding(app.spec, names),
     }
 
 
@@ -148,7 +167,13 @@ def hangs(
 
     every = [(member, app, hang) for member, app in apps for hang in app.hangs]
     rows = [
-        (m.named(app.spec.input), kind(app, h), h.time_ns - round(h.still_s * S), h.time_ns)
+        (
+            m.named(app.spec.input),
+            kind(app, h),
+            h.time_ns - round(h.still_s * S),
+            h.time_ns,
+            h.stage,
+        )
         for m, app, h in every
     ]
     ends = [
@@ -175,7 +200,7 @@ def hangs(
     if ends:
         hung = hung.join(unread, ["topic", "until_ns"], "left")
         hung = hung.select(
-            "topic", F.coalesce("doubt", "kind").alias("kind"), "from_ns", "until_ns"
+            "topic", F.coalesce("doubt", "kind").alias("kind"), "from_ns", "until_ns", "stage"
         )
     return _with_fault(hung.join(runs, "topic"), F.col("from_ns"))
 
@@ -184,7 +209,7 @@ def crashes(
     spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]], runs: DataFrame
 ) -> DataFrame:
     rows = [
-        (member.named(app.spec.input), change.instance, change.crash, change.time_ns)
+        (member.named(app.spec.input), change.instance, change.crash, change.time_ns, change.stage)
         for member, app in apps
         for change in app.crashes
     ]
@@ -224,7 +249,9 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
     Columns, besides those of `ids`, `pending`, `vanished` and `_with_fault`:
         missing_from: the outputs of the first requirement that it fails; null if that is all.
         is_overtaken: a later input with its key has reached those.
+        stage: the last one that has got it on the way to those outputs.
         committed, group: the final committed offset of its partition, and the group that has it.
+            In a pipeline, that is for its `own_offset` in the input of that stage.
         kind: that of `app-missing`; null if the program has not reached the input, or holds it.
         is_partial: some other output has it.
         own_stop: "heal" or "restart" if it was in progress when the run stopped an instance.
@@ -232,8 +259,8 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
     """
     wait, is_overtaken = F.col("wait"), F.col("is_overtaken")
     was_seen = _has("seen_in", F.col("bits"))
-    is_committed = _is(F.col("offset") < F.col("committed"))
-    is_uncommitted = _is(F.col("offset") >= F.col("committed"))
+    is_committed = _is(F.col("own_offset") < F.col("committed"))
+    is_uncommitted = _is(F.col("own_offset") >= F.col("committed"))
     is_early = F.col("complete_ns") <= F.col("due_ns")
     is_awaited = (F.col("type") == "ok") & (F.col("is_awaited") | (F.col("outputs") == 0))
     # Release 1.0.0 waited for every overtaken input, but after the end of the load.
@@ -248,6 +275,7 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
         .when(is_held | ~(was_seen | is_committed | is_overtaken), F.lit(None))
         .when(~F.col("is_read"), "unfinished")
         .when(_has("seen_in", F.col("topic_bits")), "output-lost")
+        .when(F.col("may_lose"), stages.ALLOWED)
         .when(was_seen, "vanished")
         .when(wait == "unfinished", "unfinished")
         .when(is_committed, "skipped")
@@ -266,12 +294,18 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
         .drop("rank", *_REQUIREMENT.names)
     )
     passed_ns = F.coalesce("passed_ns", F.lit(END_NS))
-    stops = F.filter("stops", lambda stop: stop["at_ns"].between(F.col("complete_ns"), passed_ns))
+    stops = F.filter(
+        "stops",
+        lambda stop: (
+            stop["at_ns"].between(F.col("complete_ns"), passed_ns)
+            & stop["stage"].eqNullSafe(F.col("stage"))
+        ),
+    )
     gone_ns = F.when(F.col("kind") == "vanished", F.col("gone_ns"))
     # Without a record, the last dump of the run still had the row.
     had_ns = F.coalesce("had_ns", F.when(F.col("records_vanished"), F.col("due_ns")))
     columns = {
-        "is_partial": F.col("final_in") != 0,
+        "is_partial": F.coalesce(F.getbit("left", "by") == 1, F.col("final_in") != 0),
         "own_stop": F.when(F.col("kind").isin("skipped", "dropped"), F.get(stops, 0)["why"]),
         "had_ns": had_ns,
     }
@@ -297,7 +331,9 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
     )
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
     later = Window.partitionBy("topic", "partition").orderBy(F.desc("position"))
-    commit = F.try_element_at("commits", F.col("partition"))
+    by = stages.last_of(F.col("entered").bitwiseAND(F.col("feeding")))
+    key, own_offset = stages.read_by(by)
+    commit, stage = F.try_element_at("commits", key), F.get("stages", by)
     return (
         ruled.where(F.col("copies") > 0)
         # The program came to a missing input just after the output of the input before it.
@@ -318,6 +354,10 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
                 "is_overtaken": _is(F.col("newest") > F.col("position")),
                 "committed": commit["offset"],
                 "group": commit["group"],
+                "by": by,
+                "own_offset": own_offset,
+                "stage": stage["name"],
+                "may_lose": stage["may_lose"],
             }
         )
     )
@@ -333,7 +373,8 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
     named = rows.withColumns(
         {
             "output_topic": F.when(_is_repeated(), F.get("output_names", F.col("repeated_in"))),
-            "kind": F.when(~_is_repeated(), kind),
+            "kind": F.when(~_is_repeated(), kind).when(F.col("is_allowed") == 1, stages.ALLOWED),
+            "stage": _stage(F.coalesce("repeated_by", stages.first_of(F.col("left")))),
         }
     )
     first_ns = F.coalesce("first_ns", "complete_ns")
@@ -342,7 +383,9 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
 
 def phantoms(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the ids in the output that were never written to the input."""
-    return _with_fault(ids.where(_is_phantom()).join(runs, "topic"), F.col("first_ns"))
+    rows = ids.where(_is_phantom()).join(runs, "topic")
+    named = rows.withColumn("stage", _stage(stages.first_of(F.col("left"))))
+    return _with_fault(named, F.col("first_ns"))
 
 
 def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
@@ -350,6 +393,9 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
 
     `after_position` is that input's position. Their `kind` is "overtaken". The first input of each
     key that the first output has in several partitions is returned too, with the kind "spread".
+
+    In a pipeline, an input counts if it is overtaken in an output. Its `stage` is the first that
+    has written it out of order.
     """
     place = packed_place()
     firsts = (
@@ -362,6 +408,7 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
         .withColumn("output_offset", F.col("place").bitwiseAND((1 << OFFSET_BITS) - 1))
     )
     of_key = Window.partitionBy("topic", "key", "output").orderBy("place")
+    of_id = Window.partitionBy("topic", "value", "kind")
     all_of_key = of_key.rowsBetween(Window.unboundedPreceding, Window.unboundedFollowing)
     # The ids of one record have no order.
     latest = F.max(F.struct("output_partition", "position", "first_ns"))
@@ -380,6 +427,11 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
         .withColumn("kind", F.when(is_overtaken, "overtaken").when(F.col("is_scattered"), "spread"))
         .where(F.col("kind").isNotNull())
         .join(runs, "topic")
+        .withColumn("stage", F.get("writers", F.col("output")))
+        .withColumn(
+            "stage", F.min_by("stage", F.array_position("stages.name", F.col("stage"))).over(of_id)
+        )
+        .where(F.col("output") < F.col("ends"))
         .withColumn("after_position", F.when(is_overtaken, F.col("before.position")))
         .withColumn("output_topic", F.get("output_names", F.col("output")))
     )
@@ -427,8 +479,12 @@ def _with_fault(
             }
         )
         .drop("nearest", "suspects", "commits", "output_names", "before", "rule", "kept_load")
-        .drop("begun", "alternatives", "divided", "stops")
+        .drop("begun", "alternatives", "divided", "stops", "stages", "writers", "ends")
     )
+
+
+def _stage(position: Column) -> Column:
+    return F.get("stages", position)["name"]
 
 
 def _has(outputs: str, bits: Column) -> Column:

@@ -7,6 +7,7 @@ import numpy as np
 import pyarrow as pa
 
 from harness.core.app.model import KEYS
+from harness.core.app.stages import MAX_STAGES
 from verifiers.facts.app.arrays import NULL, TYPES, Columns
 from verifiers.facts.scanning.scan import Flags, Numbers
 
@@ -57,11 +58,13 @@ class Tally:
     """The counts of some ids of one topic.
 
     Attributes:
+        by_stage: of the tested inputs, by a column of `stages.attributed` and a stage's position.
         latencies: `count_all` by time `bin` and `ns`, which has three significant digits.
         gaps: the positions of the tested inputs that have not arrived, by partition.
     """
 
     totals: Mapping[str, int]
+    by_stage: Mapping[tuple[str, int], int]
     by_output: Mapping[str, int]
     latencies: pa.Table
     gaps: Mapping[int, Numbers]
@@ -79,11 +82,15 @@ def _flags(ids: Columns, expected: Expected) -> dict[str, Flags]:
     for bits in expected.alternatives:
         reached = ids["final_in"] & bits
         repeated |= (reached & (reached - 1) != 0) & (copies <= 1)
+    is_removed = np.zeros_like(repeated)
+    if "final_repeats" in ids:
+        is_removed = (ids["added"] != 0) & (ids["final_repeats"] <= np.maximum(copies, 1))
     met = [ids["final_in"] & bits != 0 for bits in expected.rule]
     return {
         "tested": tested,
         "arrived": np.logical_and.reduce([tested, *met]),
         "repeated": repeated,
+        "repeated_at_end": repeated & ~is_removed,
         "phantoms": (ids["outcome"] >= TYPES.index("fail")) & (copies == 0) & (ids["outputs"] > 0),
         "lost_by_kafka": (ids["outcome"] == TYPES.index("ok")) & (copies == 0),
     }
@@ -102,6 +109,11 @@ def tally(ids: Columns, expected: Expected, bin_ns: int) -> Tally:
     partition, position = ids["partition"][is_gap], ids["position"][is_gap]
     return Tally(
         totals={name: int(flag.sum()) for name, flag in flags.items()},
+        by_stage={
+            (name, number): int((ids[name][tested] >> number & 1).sum())
+            for name in ids.keys() & {"entered", "left", "added"}
+            for number in range(MAX_STAGES)
+        },
         by_output={
             name: int((tested & (ids["final_in"] & bit != 0)).sum())
             for name, bit in expected.outputs.items()

@@ -90,6 +90,7 @@ def _text(fault: RecordedFault, change: InstanceChange | None, when: str) -> str
     verb += " and lost its state" if fault.details("inject").get("removed") else ""
     *others, last = map(str, fault.instances)
     who = f"instances {', '.join(others)} and {last} were" if others else f"instance {last} was"
+    who = who.replace(" w", f" of {change.stage} w") if change.stage else who
     side = "before" if fault.parameters.get("before") not in (None, "Produce") else "after"
     after = "".join(f", just {side} {hit.details.get('api')}" for hit in fault.hits[:1])
     if fault.details("inject").get("delayed"):

@@ -230,7 +230,7 @@ def _add_services(
     for name, service in services.items():
         service["labels"] = {**(service.get("labels") or {}), **labels}
         service.pop("profiles", None)
-        if name not in (*names, app and app.name):
+        if name not in (*names, *(app.programs if app else ())):
             service["labels"][DEPENDENCY_LABEL] = name
     brokers = [
         f"{node.service}:{inside_port(node.service, services, node.properties)}"
@@ -250,7 +250,7 @@ def _add_services(
             add_endpoint(document, app, image=image)
         instances = add_instances(document, app, bootstrap=brokers, say=say)
         if app.name in confined:
-            confined = [*(name for name in confined if name != app.name), *instances]
+            confined = [*(name for name in confined if name not in app.programs), *instances]
     return add_gates(document, confined, image=image, labels=labels)
 
 

@@ -4,6 +4,7 @@ import copy
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import permutations
 from typing import Self
 
 from harness.cluster.docker.compose_files.mounts import Document
@@ -33,6 +34,7 @@ class AppService:
         endpoint: the host name of the recording endpoint.
         followers: the services that depend on it, and so start after it.
         is_entered: a command of the run executes in an instance, and may read its volumes.
+        others: the further stages of a pipeline, each with its number of instances.
     """
 
     name: str
@@ -41,6 +43,12 @@ class AppService:
     endpoint: str | None = None
     followers: frozenset[str] = frozenset()
     is_entered: bool = False
+    others: tuple[tuple[str, int], ...] = ()
+
+    @property
+    def programs(self) -> dict[str, int]:
+        """The number of instances of each service under test."""
+        return {self.name: self.instances, **dict(self.others)}
 
     def with_later(
         self, services: Services, *, needed: set[str], started: set[str], hosts: Sequence[str]
@@ -49,20 +57,21 @@ class AppService:
 
         The run calls `hosts`, possibly before the program starts, so none of them can follow it.
         """
-        if self.name not in services or self.name in needed:
-            problem = "is part of the Kafka cluster" if self.name in needed else "is not a service"
+        names = set(self.programs)
+        for name in (each for each in self.programs if each not in services or each in needed):
+            problem = "is part of the Kafka cluster" if name in needed else "is not a service"
             others = ", ".join(sorted(set(services) - needed)) or "the file has no other"
-            raise UsageError(
-                f"--app-service {self.name} {problem}; choose your program ({others})."
-            )
+            what = "The stage's service" if self.others else "--app-service"
+            raise UsageError(f"{what} {name} {problem}; choose your program ({others}).")
         called = with_dependencies((n for h in hosts for n in services_at(h, services)), services)
-        dependents = {n for n in started if self.name in with_dependencies([n], services)}
-        followers = dependents - called - {self.name}
-        own = with_dependencies([self.name, *followers], services)
+        dependents = {n for n in started if names & with_dependencies([n], services)}
+        followers = dependents - called - names
+        own = with_dependencies([*names, *followers], services)
         early = needed | with_dependencies(started - own, services)
+        prefixes = tuple(f"{name}-instance-" for name in names)
         return replace(
-            self, later=frozenset({self.name, *(own - early)}), followers=frozenset(followers),
-            is_entered=any(host.startswith(f"{self.name}-instance-") for host in hosts),
+            self, later=frozenset({*names, *(own - early)}), followers=frozenset(followers),
+            is_entered=any(host.startswith(prefixes) for host in hosts),
         )  # fmt: skip
 
 
@@ -81,10 +90,20 @@ def state_volume(instance: str) -> str:
 def add_instances(
     document: Document, app: AppService, *, bootstrap: Sequence[str], say: Say
 ) -> list[str]:
-    """Replace the program's service by its instances and a spare one, in place; return them.
+    """Replace each program's service by its instances and a spare one, in place; return them.
 
     The document must have its final name, labels and networks.
     """
+    # The run starts and stops each stage itself.
+    for name, other in permutations(app.programs, 2):
+        (document["services"][name].get("depends_on") or {}).pop(other, None)
+    programs = (replace(app, name=name, instances=count) for name, count in app.programs.items())
+    return [name for each in programs for name in _add_instances(document, each, bootstrap, say)]
+
+
+def _add_instances(
+    document: Document, app: AppService, bootstrap: Sequence[str], say: Say
+) -> list[str]:
     services, name = document["services"], app.name
     service = services.pop(name)
     for other in services:

@@ -154,7 +154,12 @@ def read_compose_cluster(spec: ClusterSpec) -> ComposeFile:
         extra_services=spec.compose_services,
         client=client,
         egress=spec.compose_egress,
-        app=AppService(spec.app_service, spec.app_instances, endpoint=spec.app_endpoint)
+        app=AppService(
+            spec.app_service,
+            spec.app_instances,
+            endpoint=spec.app_endpoint,
+            others=spec.other_stages,
+        )
         if spec.app_service
         else None,
         hosts=spec.app_hosts,
@@ -177,7 +182,7 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
     The services that have one of the names in `hosts` are started too.
     """
     where = " + ".join(map(str, paths))
-    named = [*([cluster] if cluster else []), *([app.name] if app else [])]
+    named = [*([cluster] if cluster else []), *(app.programs if app else [])]
     document, unset = _load(paths, where, [*extra_services, *named])
     drop_outside_addresses(document)
     services = document["services"] = document.get("services") or {}
@@ -194,7 +199,7 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
         needed = needed_services(services, nodes)
         warnings = _replace_by_endpoint(document, app, needed)
         called = {name for host in hosts for name in services_at(host, services)}
-        of_app = with_dependencies([app.name] if app else [], services)
+        of_app = with_dependencies(app.programs if app else [], services)
         started = needed | with_dependencies([*extra_services, *(called - of_app)], services)
         if app is not None:
             app = app.with_later(services, needed=needed, started=started, hosts=hosts)
@@ -259,7 +264,7 @@ def _replace_by_endpoint(document: Document, app: AppService | None, needed: set
     if app is None or app.endpoint is None:
         return []
     names = services_at(app.endpoint, document["services"])
-    if {app.name, *needed} & set(names):
+    if {*app.programs, *needed} & set(names):
         raise UsageError(f"--app-endpoint cannot replace {names[0]}: name a host that it calls.")
     remove_services(document, names)
     return [f"The recording endpoint replaces {name}." for name in names]

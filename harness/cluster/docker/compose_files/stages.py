@@ -28,8 +28,8 @@ def _plan_stages(
     Compose would run a job again whenever it starts a service that depends on it.
     """
     services = document["services"]
-    program, followers = (app.name, app.followers) if app else (None, frozenset())
-    conditions = {name: _CONDITIONS[0] for name in sorted(later) if name != program}
+    programs, followers = (app.programs, app.followers) if app else ({}, frozenset())
+    conditions = {name: _CONDITIONS[0] for name in sorted(later) if name not in programs}
     for name in later:
         services[name]["profiles"] = [PROFILE]
         for other, given in (services[name].get("depends_on") or {}).items():

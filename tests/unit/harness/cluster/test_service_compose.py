@@ -144,6 +144,28 @@ def test_init_writes_a_file_that_is_valid_once_it_is_filled_in(tmp_path, invoke)
     assert "already exists" in invoke(*words)[2]
 
 
+def test_init_proposes_a_stage_for_each_service_that_uses_kafka(tmp_path, invoke):
+    def service(source, sink, *awaited):
+        topics = {"INPUT_TOPIC": source, "OUTPUT_TOPIC": sink}
+        return {"image": "relay", "environment": topics, "depends_on": ["kafka", *awaited]}
+
+    services = {
+        "kafka": {"image": "apache/kafka:4.1.0"}, "cache": {"image": "redis"},
+        "ship": service("invoices", "parcels", "bill"), "bill": service("orders", "invoices"),
+    }  # fmt: skip
+    (tmp_path / "shop.yaml").write_text(yaml.safe_dump({"services": services}))
+    path = tmp_path / "scenario.yaml"
+
+    assert invoke("init", str(path), "--compose", str(tmp_path / "shop.yaml"))[0] == 0
+
+    assert yaml.safe_load(text := path.read_text())["stages"] == {
+        "bill": {"service": "bill", "input": "orders", "output": "invoices"},
+        "ship": {"service": "ship", "input": "invoices", "output": "parcels"},
+    }
+    path.write_text(text.replace(": FILL_IN", ": '{id}'"))
+    assert invoke("validate", str(path))[0] == 0
+
+
 def test_secrets_that_compose_substitutes_are_not_saved(tmp_path, monkeypatch):
     (tmp_path / ".env").write_text(
         "export S3_SECRET='ti$ger 1' # quoted\nDB_PASS=kafka\nREGION=north\n"

@@ -156,7 +156,7 @@ def run_cases(
         instances=Mock(crashes=0, since_start_s=lambda: 60),
         ledger=Mock(oddities=Counter(), read_from_start=set()),
     )  # fmt: skip
-    app.spec = scenario.workload.application
+    app.spec, app.stages = scenario.workload.application, [app]
     app.matching.in_attempt = nullcontext
     app.matching.failures = lambda *_: Counter({("app-missing", ""): missing})
     app.matching.explained = lambda symptom, *_: (symptom, [])

@@ -146,7 +146,7 @@ class Watch(ResultWatch):
             ),
             formats=AppFormats(), ledger=ProgressLedger(spec()), endpoint=None, dump_problem=str,
             recovery=SimpleNamespace(restart=self.restarts.append, restart_s=lambda: 0),
-            record=self.journal.append,
+            record=self.journal.append, throttle=None,
             _comparer=SimpleNamespace(compare=lambda *_: result_at(clock.now_s - begin_s)),
         )  # fmt: skip
         self._read = lambda _: problem_at(clock.now_s - begin_s)

@@ -62,12 +62,13 @@ def test_no_input_is_sent_until_the_program_reads(monkeypatch, requests, setting
 
 def test_a_fed_service_whose_requests_cannot_be_read_is_refused_after_the_baseline(monkeypatch):
     monkeypatch.setattr(Startup, "_observe", lambda _: None)
-    app = MagicMock(**{"around.runtime.last_output.return_value": b""})
+    app = MagicMock(**{"runtime.last_output.return_value": b""})
     app.traffic.return_value = Traffic(profile=AppProfile())
+    app.stages, app.named = [app], str
     context = SimpleNamespace(stop=threading.Event())
 
     with pytest.raises(UsageError, match="listener without TLS"):
-        Startup(app=app, setup=None, context=context, clients=()).baseline(is_hit=False)
+        Startup(path=app, setup=None, context=context, clients=()).baseline(is_hit=False)
 
 
 @pytest.mark.parametrize("partitioner", HASHES)

@@ -70,15 +70,14 @@ def app_cases_reached(evidence: RunEvidence) -> RuleResult:
     missed = (case for case in cases if case.outcome in ("not reached", "not tried"))
     reasons = [
         f"The run did not {'try' if outcome == 'not tried' else 'reach'} "
-        f"{named(case.name for case in own)}: {reason.rstrip('?.')}."
+        f"{named(case.label for case in own)}: {reason.rstrip('?.')}."
         for (outcome, reason), own in by_key(missed, lambda c: (c.outcome, c.reason)).items()
     ]
     # After a failed baseline or --fail-fast, the run has a result without them.
     is_cut_short = any(case.reason in SHORTCUTS for case in cases)
     if (untried := [c.name for c in cases if c.outcome == "not tried"]) and not is_cut_short:
-        reasons.append(
-            f"To leave out the cases that were not tried, add --skip {','.join(untried)}"
-        )
+        names = ",".join(dict.fromkeys(untried))
+        reasons.append(f"To leave out the cases that were not tried, add --skip {names}")
     return rule_result(reasons, reached=sum(case.outcome == "reached" for case in cases))
 
 

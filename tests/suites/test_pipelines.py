@@ -1,0 +1,98 @@
+"""The example pipeline on a real cluster, as commands and as services."""
+
+import json
+import shlex
+import shutil
+import sys
+
+import pytest
+import yaml
+
+from tests.suites.console import console_of
+from tests.suites.example_overrides import example_image
+from tests.suites.leftovers import left_behind
+from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
+from tests.tiers import in_gate
+from verifiers.verdict.app_cases import ruled
+
+pytestmark = pytest.mark.docker
+
+SCENARIO = EXAMPLES / "pipeline" / "scenario.yaml"
+KILLS = "kill-before-first-commit,kill-before-produce,kill-before-commit,kill-with-backlog"
+
+
+def blamed(report):
+    return {cause["stage"] for cause in ruled(report.app, report.anomalies, "forbidden")}
+
+
+@pytest.mark.parametrize(
+    ("bug", "flags"),
+    in_gate(
+        1,
+        [
+            ("bookkeeping", "--app-cases kill-with-backlog --app-stage bookkeeping --brokers 1"),
+            ("billing", f"--app-cases {KILLS}"),
+            (None, f"--app-cases {KILLS},frozen,leader-deposed,group-coordinator-killed,burst"),
+            (None, "--faults app_kill,app_pause,broker_kill --duration 60s"),
+        ],
+    ),
+)
+def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch, bug, flags):
+    monkeypatch.chdir(EXAMPLES.parent)
+    settings = yaml.safe_load(SCENARIO.read_text().replace("python", shlex.quote(sys.executable)))
+    if bug:
+        settings["stages"][bug]["command"] += " --auto-commit"
+    (file := tmp_path / "scenario.yaml").write_text(json.dumps(settings))
+    patience = ["--app-stuck-after", "10s"] * bool(bug)
+
+    done = execute(*CLI, "run", file, *flags.split(), *patience, "--store", tmp_path)
+
+    report = verdict_of(done, tmp_path, *["app-missing"] * bool(bug), possible=["app-stuck"])
+    billing, bookkeeping = (report.app["stages"][name] for name in ("billing", "bookkeeping"))
+    assert blamed(report) == {bug} - {None}
+    assert billing["left"] == bookkeeping["entered"] > 0
+    assert (billing["lost"] > 0, bookkeeping["lost"] > 0) == (
+        bug == "billing",
+        bug == "bookkeeping",
+    )
+    assert bug or (billing["repeated"] > 0, bookkeeping["repeated"]) == (True, 0)
+    assert (f"Caused by the stage {bug}." in console_of(done)) == bool(bug)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("flag", ["", "--auto-commit"])
+def test_services_are_judged_by_queries_on_the_whole_path(tmp_path, flag):
+    shutil.copy(EXAMPLES / "billing" / "billing.py", tmp_path)
+    shutil.copy(EXAMPLES / "pipeline" / "bookkeeping.py", tmp_path)
+    (tmp_path / "Dockerfile").write_text(
+        f"FROM {example_image('python')}\nRUN pip install confluent-kafka\nCOPY *.py /\n"
+    )
+    common = {"build": {"context": ".", "network": "host"}, "init": True}
+    services = {
+        "kafka": yaml.safe_load((EXAMPLES / "balances" / "compose.yaml").read_text())["services"][
+            "kafka"
+        ],
+        "billing": {**common, "command": f"python /billing.py {flag}", "depends_on": ["kafka"]},
+        "books": {
+            **common, "command": "python /bookkeeping.py", "depends_on": ["kafka", "billing"],
+            "environment": {"APP_STATE_ROOT": "/var/lib/kafka-chaos-app"},
+        },
+    }  # fmt: skip
+    (compose := tmp_path / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
+    stages = {
+        "billing": {"service": "billing", "input": "orders", "output": "invoices"},
+        "books": {"service": "books", "input": "invoices", "output": "dump", "instances": 1},
+    }
+    dump = "echo id; docker compose exec -T books-instance-0 python /bookkeeping.py --print"
+
+    done = execute(
+        *CLI, "run", "--compose", compose, "--brokers", "3", "--stages", json.dumps(stages),
+        "--app-dump", dump, "--app-expect", "SELECT id FROM orders",
+        "--app-actual", "SELECT id FROM dump", "--app-stuck-after", "20s",
+        "--app-cases", "kill-before-first-commit,kill-before-produce,kill-before-commit",
+        "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path, *["app-result"] * bool(flag))
+    assert blamed(report) == ({"billing"} if flag else set())
+    assert left_behind((tmp_path / "latest").resolve()) == []
