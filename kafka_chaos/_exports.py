@@ -42,6 +42,9 @@ from faults.interrupted_restart import InterruptedRestart as InterruptedRestart
 from faults.io_error_at import IoErrorAt as IoErrorAt
 from faults.latency import Latency as Latency
 from faults.link import Link as Link
+from faults.mirror_cut import MirrorCut as MirrorCut
+from faults.mirror_kill import MirrorKill as MirrorKill
+from faults.mirror_target import MirrorTarget as MirrorTarget
 from faults.operations.add_partitions import AddPartitions as AddPartitions
 from faults.operations.age_coordinators import AgeCoordinators as AgeCoordinators
 from faults.operations.broker_replace import BrokerReplace as BrokerReplace
@@ -233,6 +236,7 @@ from verifiers.oracle.rules import undecided as undecided
 from workloads.app import App as App
 from workloads.compacted import Compacted as Compacted
 from workloads.consumer_group import ConsumerGroup as ConsumerGroup
+from workloads.mirror import Mirrored as Mirrored
 from workloads.retention import Retention as Retention
 from workloads.send_poll import SendPoll as SendPoll
 from workloads.share_group import ShareGroup as ShareGroup

@@ -20,7 +20,7 @@ from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.support.progress import Progress, Say
 from harness.history.op_history import producers_in
-from harness.run.app.app_run import run_of
+from harness.run.kinds import run_of
 from harness.run.runner import KeepCluster, Runner
 from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid
 from kafka_chaos.records import Read, RecordHistory, Sent

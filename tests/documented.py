@@ -31,6 +31,7 @@ NOT_RUN: Mapping[str, str] = {
     r"kafka-chaos .*--compose docker-compose\.yml.*": THEIRS,
     r"kafka-chaos run --app .*": "tests/suites/test_applications.py runs the example",
     r"kafka-chaos (run examples/streams|verify .*--app-expect).*": "tests/suites/test_results.py",
+    r"kafka-chaos run --mirror-maker .*": "tests/suites/test_mirror.py",
     r"kafka-chaos run examples/pipeline/.*": "tests/suites/test_pipelines.py",
     r"kafka-chaos .*--kafka-(dist|patch) .*": THEIRS,
     r"kafka-chaos .*--bootstrap .*": THEIRS,

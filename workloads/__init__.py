@@ -8,6 +8,7 @@ WITH_FLAGS = (
     "compacted",
     "retention",
     "app",
+    "mirror",
 )
 """The workloads that declare settings, in the order of `--help`. Each has a module of that name.
 

@@ -361,7 +361,7 @@ class LastHit:
 @target("app")
 @dataclass(frozen=True, slots=True)
 class TheApp:
-    """The program of `--app`, for the faults whose names begin with `app_`."""
+    """The program of `--app` or `--mirror-maker`, for the faults `app_…` and `mirror_…`."""
 
     traits: ClassVar[TargetTraits] = TargetTraits(is_app=True)
 

@@ -47,7 +47,7 @@ def bisect(
 
     run_dir = RunDir.open(path)
     finding = TargetFinding.of(run_dir, read_verdict(run_dir), anomaly)
-    bad = bad or scenario.cluster.kafka
+    bad = bad or getattr(scenario.workload, "mirror_maker", scenario.cluster.kafka)
     for version in (bad, good):
         on_release(scenario, version)  # Fails early if the scenario cannot run on this release.
     bisected = Bisect(

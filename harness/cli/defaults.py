@@ -34,11 +34,12 @@ def defaults_by_workload() -> dict[str, dict[str, object]]:
     others = (name for name in WORKLOADS if name not in ("none", usual["workload"]))
     chosen = {name: settings(workload_name=name) for name in others}
     chosen["app"] = settings(app="a", app_input="b", app_output="c")
+    chosen["mirror"] = settings(mirror_maker=_default_scenario().cluster.kafka)
     return {
         name: {
             key: f"({len(value)} values)" if isinstance(value, list) else value
             for key, value in scenario_flags(configure(each)).items()
-            if key != "workload" and value != usual.get(key, value)
+            if key not in ("workload", "mirror-maker") and value != usual.get(key, value)
         }
         for name, each in chosen.items()
     }

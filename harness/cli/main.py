@@ -133,7 +133,7 @@ def run(
     from harness.campaigns.shared.early_spark import EarlySpark
     from harness.campaigns.shared.single_run import run_and_verify
     from harness.cli.watch import watch_program
-    from harness.run.app.app_run import run_of
+    from harness.run.kinds import run_of
     from harness.run.runner import Runner
 
     if watch and (as_json or keep_cluster != "never"):

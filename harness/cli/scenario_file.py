@@ -41,7 +41,7 @@ STAGES = "stages"
 _STEPS = "steps"
 _BEFORE_PATH = {
     "compose": "", "app_schema": "", "app_record": "@", "app_topic_schema": "[^=]*=",
-    "app_topic_record": "[^=]*=@",
+    "app_topic_record": "[^=]*=@", "mirror_config": "",
 }  # fmt: skip
 """The settings that can name a file, with a pattern for the text before its path."""
 _PARTS: Mapping[str, Callable[[Any], object]] = {

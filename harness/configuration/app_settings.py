@@ -14,6 +14,7 @@ from harness.core.app.model import AUTO_LANES, AppSpec
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import Fault, describe, fault_traits, target_traits
+from harness.core.fault_hooks import fault_hooks
 from harness.core.scenario import Scenario, Schedule
 from harness.core.schedule import Checklist, Mix, Script, scheduled_faults
 from harness.core.workload import Workload
@@ -49,7 +50,7 @@ def check_app(scenario: Scenario) -> None:
     if app and app.fails_fast and isinstance(schedule, Mix):
         raise UsageError("--fail-fast skips cases of the checklist, which --faults replaces.")
     for fault in scheduled_faults(schedule):
-        if fault_traits(fault).hits_app:
+        if fault_traits(fault).hits_app and not fault_hooks(fault).needs_mirror:
             _check_fault(fault, app)
     for step in schedule.script if isinstance(schedule, Script) else ():
         if fault_traits(step.fault).hits_app != target_traits(step.target).is_app:

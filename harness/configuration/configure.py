@@ -26,6 +26,7 @@ from harness.configuration.fault_requirements import (
 )
 from harness.configuration.field_values import field_values
 from harness.configuration.kubernetes_plan import described_cluster, for_pods
+from harness.configuration.mirror_settings import check_mirror
 from harness.configuration.schedule_fit import (
     fit_to_cluster,
     reject_container_only,
@@ -50,6 +51,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.kafka.time_limits import AUTO_REBALANCE
+from harness.core.mirror import MIRROR_WORKLOAD
 from harness.core.scenario import SCENARIOS, Scenario, Schedule
 from harness.core.schedule import CHECKLIST_S, Checklist, Mix, map_fields, schedule_of
 from harness.core.settings.declaration import settings_in
@@ -129,6 +131,7 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
     )  # fmt: skip
     check_client_settings(scenario)
     check_app(scenario)
+    check_mirror(scenario)
     for warning in overridden_defaults(scenario, settings.get("config") or (), compose_file):
         warn_once(warning)
     cluster_to_start(scenario)  # Fails if faults need clusters that exclude each other.
@@ -144,6 +147,10 @@ def with_implied(settings: RunSettings) -> RunSettings:
             settings = settings.replace(scenario=APP_SCENARIO)
         if settings.get("compose") and settings.has("brokers"):
             settings = replace(settings, cluster=settings.cluster | {"replaces_kafka": True})
+    if settings.workload_name is None and settings.has("mirror_maker", "mirror_config"):
+        settings = settings.replace(workload_name=MIRROR_WORKLOAD)
+    if settings.workload_name == MIRROR_WORKLOAD and settings.scenario in (None, DEFAULT_SCENARIO):
+        settings = settings.replace(scenario=MIRROR_WORKLOAD)
     if (settings.get("bootstrap") or settings.get("kubernetes")) and not settings.has("topic"):
         # The cluster is shared, so use a topic name that is clearly this tool's.
         settings = settings.replace(topic=_SHARED_CLUSTER_TOPIC)

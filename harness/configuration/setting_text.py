@@ -87,7 +87,7 @@ def _parse(setting: Setting, given: Any) -> Any:  # noqa: ANN401 (any flag's val
 
 def spelled(setting: Setting, text: str) -> str:
     """Return the usual spelling of one value, such as sasl_ssl for SASL_SSL."""
-    if setting.name == "kafka":
+    if setting.name in ("kafka", "mirror_maker"):
         return re.sub(r"^[vV](?=\d)", "", text.strip())
     if setting.name == "workload":
         return "all" if text.lower() == "all" else registered_spelling(text, WORKLOADS)

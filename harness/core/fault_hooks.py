@@ -36,6 +36,9 @@ class FaultHooks:
     changes_input: bool = False
     """Whether it acts on the inputs that the run sends, and so on the first stage of a pipeline."""
 
+    needs_mirror: bool = False
+    """Whether it hits MirrorMaker or its target. It then has the trait `hits_app`."""
+
     replaces_pods: bool = False
     """Whether it deletes its victims' pods, and so their logs unless those are on a volume."""
 

@@ -9,6 +9,7 @@ from harness.core.clients.library import ClientLibrary
 from harness.core.contract import Contract
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.kafka.membership import Membership
+from harness.core.mirror import MirrorSpec
 from harness.core.settings.samples import Sample
 from harness.core.support.hooks import hooks_of
 from harness.core.workload import Workload
@@ -61,6 +62,9 @@ class WorkloadHooks:
 
     app_setup_plan: AppSetup | None = None
     """What the run prepares for that program."""
+
+    mirror: MirrorSpec | None = None
+    """The MirrorMaker that the run starts, for the workload `mirror`."""
 
     # The harness also reads these settings of a workload that has them.
     topic: str | None = None

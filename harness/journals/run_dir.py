@@ -64,6 +64,7 @@ class RunFields(TypedDict, total=False):
     clients: Sequence[object]
     group: Mapping[str, object]
     app: object
+    mirror: object
     phases: Sequence[object]
     recovery: object
     skipped_steps: Sequence[object]

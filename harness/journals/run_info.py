@@ -15,6 +15,7 @@ from harness.core.deployment.spec import voters
 from harness.core.kafka.membership import Membership
 from harness.core.kafka.share import ShareLimits
 from harness.core.keys import KeySpace
+from harness.core.mirror import MirrorSpec
 from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.parsing import InvalidFieldsError, as_unreadable, parse
 from harness.journals.run_dir import RunDir
@@ -224,6 +225,7 @@ class RunInfo:
     clients: tuple[ClientInfo, ...] = ()
     group: GroupInfo | None = None
     app: AppSpec | None = None
+    mirror: MirrorSpec | None = None
     phases: tuple[PhaseInfo, ...] = ()
     recovery: RecoveryInfo | None = None
     skipped_steps: tuple[SkippedStep, ...] = ()

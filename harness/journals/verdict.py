@@ -20,6 +20,7 @@ from harness.journals.verdict_sections import (
     GroupSection,
     LivenessSection,
     MetricsSection,
+    MirrorSection,
     ReplicasSection,
     RuleEntry,
     SituationEntry,
@@ -374,6 +375,7 @@ class Report:
         metrics: measurements that do not affect the verdict.
         group: membership changes of the consumer group; empty if the run had none.
         app: the inputs and outputs of the user's application; empty if the run had none.
+        mirror: the same for MirrorMaker and the failover.
         error_table: the errors of `error_sweep`, by API and name.
         broker_exceptions: the most suspicious first. They do not affect the verdict.
     """
@@ -403,6 +405,7 @@ class Report:
     skipped_steps: tuple[SkippedStep, ...] = ()
     checked_shares: Mapping[str, float] = field(default_factory=dict)
     app: AppSection = field(default_factory=AppSection)
+    mirror: MirrorSection = field(default_factory=MirrorSection)
     broker_exceptions: tuple[BrokerException, ...] = ()
     not_checked: Mapping[str, str] = field(default_factory=dict)
     possible_defects: tuple[DefectMatch, ...] = ()
@@ -427,7 +430,7 @@ class Report:
                 "undecided_count": finding.undecided_count,
                 "permitted_count": finding.permitted_count,
             }
-        for name in ("group", "app", "error_table"):
+        for name in ("group", "app", "mirror", "error_table"):
             if not document[name]:
                 del document[name]
         return document

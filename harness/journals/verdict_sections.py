@@ -309,3 +309,21 @@ class AppSection(_Section, total=False):
     result: ResultSection
     settings: Mapping[str, Any]
     latencies: Sequence[Sequence[float]]
+
+
+class MirrorSection(_Section, total=False):
+    """When the source was lost, `copied` of its committed records had a copy, and `uncopied` none.
+
+    `groups` has by name how many records each has `skipped` on the target, and has `read_again`.
+    `synced_offsets` are the commits of MirrorMaker there. It was restarted for its `failed_tasks`.
+    """
+
+    release: str
+    is_exactly_once: bool
+    copied: int
+    uncopied: int
+    groups: Mapping[str, Mapping[str, int]]
+    syncs: int
+    checkpoints: int
+    synced_offsets: int
+    failed_tasks: int

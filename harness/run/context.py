@@ -91,7 +91,9 @@ class RunContext:
         await_working: called after recovery, before producers are stopped; returns whether the
             cluster serves them.
         await_progress: called after that; waits until each client has made progress or is stuck.
-        await_pause: the same before a burst, with a time limit in seconds.
+        await_load: called before each fault, with a time limit; raises WaitTimeout to skip it.
+        fault_state: the first entries of that of each fault.
+        await_pause: the same as `await_progress` before a burst, with a time limit in seconds.
         catch_up: called after producers have stopped, before consumers are stopped.
         has_read_all: after `catch_up`, whether the consumers are known to have every record.
         after_load: called after producers have stopped, before `catch_up`.
@@ -123,6 +125,8 @@ class RunContext:
     await_working: Callable[[], bool] = lambda: True
     await_progress: Callable[[], None] = lambda: None
     await_pause: Callable[[float], None] = lambda _: None
+    await_load: Callable[[float], None] | None = None
+    fault_state: dict[str, Any] = field(default_factory=dict)
     catch_up: Callable[[], None] = lambda: None
     has_read_all: Callable[[], bool] = lambda: False
     after_load: list[Callable[[], None]] = field(default_factory=list)

@@ -85,7 +85,7 @@ class Injector:
     `stop` interrupts the operations. `healed` does not count operations and their faults. `apps`
     are the user's program or the stages of a pipeline, which take each kind of fault in turn.
     `wait_limit_s` is that of the `Scenario`. `await_work` waits until each client has made progress
-    or is stuck.
+    or is stuck. Each `fault_state` begins with `state`.
     """
 
     cluster: Cluster
@@ -99,6 +99,7 @@ class Injector:
     healed: int = 0
     host_of: Callable[["Header"], OperationHost] | None = None
     apps: Sequence[Application] = ()
+    state: Mapping[str, Any] = field(default_factory=dict)
     stop: threading.Event = field(default_factory=threading.Event)
     wait_limit_s: float = math.inf
     await_work: Callable[[], None] = lambda: None
@@ -169,15 +170,16 @@ class Injector:
             ids = []
         if fault_traits(header.fault).is_operation:
             cluster.fault_state[HOST] = self.host_of and self.host_of(header)
-        if header.state:
-            cluster.fault_state.update(header.state)
+        if self.state or header.state:
+            cluster.fault_state.update({**self.state, **header.state})
         if app:
             cluster.fault_state[APP] = app
         self.journal.append(header.decided(ids, lease_s=lease.limit_s), sync=True)
         # Kubernetes and its operator decide how long their part takes.
         is_timed = not header.since_ns and fault_hooks(header.fault).capability != "has_operator"
+        hit = _hit(header.fault, cluster, victims)
         self.report(
-            f"fault {header.fault_id}: {brief(header.fault)} on {who(victims, app)}"
+            f"fault {header.fault_id}: {brief(header.fault)} on {hit}"
             + f" for {header.hold_s:g} s" * is_timed
         )
         entry = Active(
@@ -231,7 +233,7 @@ class Injector:
 
     def heal(self, entry: Active) -> Evidence:
         """Heal a fault. It stops counting as active even if this raises HealFailed."""
-        victims = who(entry.victims, application_in(entry.cluster))
+        victims = _hit(entry.header.fault, entry.cluster, entry.victims)
         fault_id, what = entry.header.fault_id, f"{entry.header.name} on {victims}"
         try:
             evidence = entry.header.fault.heal(entry.cluster, entry.victims)
@@ -431,10 +433,17 @@ def _has_changed_nothing(fault: Fault, cluster: Cluster) -> bool:
     return isinstance(cluster, _TracksChanges) and cluster.has_changed_nothing()
 
 
-def who(brokers: Sequence[Broker], app: Application | None = None) -> str:
+def _hit(fault: Fault, cluster: Cluster, victims: Sequence[Broker]) -> str:
+    if fault_hooks(fault).needs_mirror:
+        return "the mirror"
+    app = application_in(cluster) if Program() in victims else None
+    return app.spec.title if app else who(victims)
+
+
+def who(brokers: Sequence[Broker]) -> str:
     """Return "broker 1", "brokers 1, 2" or "the program"."""
     if Program() in brokers:
-        return app.spec.title if app else "the program"
+        return "the program"
     ids = ", ".join(str(broker.node_id) for broker in brokers)
     return f"broker{'s' if len(brokers) > 1 else ''} {ids}"
 

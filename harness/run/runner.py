@@ -114,7 +114,7 @@ class Runner:
         """
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
-        getattr(self.run, "preflight", lambda: None)()
+        getattr(self.run, "preflight", lambda _: None)(self.progress.say)
         if self.folder:
             run_dir = RunDir.create_at(self.store / self.folder)
         else:

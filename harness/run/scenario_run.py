@@ -241,7 +241,6 @@ class ScenarioRun:
         context: RunContext,
         *other_tasks: Callable[[threading.Event], None],
         apps: Sequence[Application] = (),
-        await_load: Callable[[float], None] | None = None,
         from_s: float = 0.0,
         on_begin: Callable[[Injector], None] = lambda _: None,
     ) -> None:
@@ -255,7 +254,7 @@ class ScenarioRun:
         if from_s:
             steps = tuple(replace(step, at_s=round(step.at_s - from_s, 2)) for step in steps)
         duration_s = self.scenario.duration_s - from_s
-        journal = FaultJournal(context.run_dir.path)
+        journal, await_load = FaultJournal(context.run_dir.path), context.await_load
         ending = apps[0].stop if apps else threading.Event()
         injector = Injector(
             cluster=context.cluster,
@@ -263,6 +262,7 @@ class ScenarioRun:
             report=context.progress.say,
             lease_margin_s=self.scenario.lease_margin_s,
             apps=apps,
+            state=context.fault_state,
             stop=ending,
             wait_limit_s=context.wait_limit_s,
         )

@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from harness.run.app.app_run import run_of
 from harness.run.context import RunContext
+from harness.run.kinds import run_of
 from harness.run.scenario_run import ScenarioRun
 
 

@@ -21,7 +21,7 @@ from harness.core.verdict import Verdict
 from harness.journals.app import Unreplicated
 from harness.journals.faults import read_faults
 from harness.run.app import commits, ending, evictions, groups, pipeline, session
-from harness.run.app.app_run import run_of
+from harness.run.kinds import run_of
 from harness.run.watcher import Watcher
 from tests.scenarios import scenario_of
 from tests.unit.program_model import BLOCKED, GROUP, INPUT, OUTPUT, PARTITIONS, Relay

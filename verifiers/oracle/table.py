@@ -10,6 +10,7 @@ from verifiers.oracle.groups import GROUPS
 from verifiers.oracle.integrity import INTEGRITY
 from verifiers.oracle.invariants import INVARIANTS
 from verifiers.oracle.losses import LOSSES
+from verifiers.oracle.mirror import MIRROR
 from verifiers.oracle.operations import OPERATIONS
 from verifiers.oracle.order import ORDER
 from verifiers.oracle.ownership import OWNERSHIP
@@ -32,6 +33,7 @@ TABLE: tuple[RuleSet, ...] = (
     *INVARIANTS,
     *REMOVALS,
     *APPLICATIONS,
+    *MIRROR,
 )
 
 _BY_NAME = {rules.anomaly: rules for rules in TABLE}

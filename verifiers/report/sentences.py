@@ -16,7 +16,7 @@ from harness.journals.reasons import ReasonCode
 from harness.journals.verdict import AnomalyFinding, DefectMatch, ViolationExample
 from harness.journals.verdict_sections import UnknownCause
 from verifiers.facts.situations.situation import situations_summary
-from verifiers.report import app_checklist, app_sentences, units
+from verifiers.report import app_checklist, app_sentences, mirror_sentences, units
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import is_history
 from verifiers.report.model import FaultRecord, Gap, RunRecord
@@ -69,6 +69,8 @@ def _result(record: RunRecord) -> str:
         return f"{finding(*undecided[0])}; it is not known whether the contract permits this."
     if report.verdict is Verdict.UNKNOWN:
         return f"Nothing forbidden was found among {acked}, but VALID needs more evidence."
+    if of_mirror := mirror_sentences.valid_lead(record, _confirmed_count(record)):
+        return of_mirror
     if _leads_with_permitted(record):
         return _as_permitted(*permitted[0])
     if of_app := app_sentences.valid_lead(record, _confirmed_count(record)):

@@ -11,7 +11,14 @@ from harness.core.verdict import Verdict
 from harness.journals.app import program_folder, stacks_name
 from harness.journals.verdict import AnomalyFinding, ViolationExample
 from harness.markdown import code, escape
-from verifiers.report import app_checklist, app_sentences, app_stages, sentences, units
+from verifiers.report import (
+    app_checklist,
+    app_sentences,
+    app_stages,
+    mirror_sentences,
+    sentences,
+    units,
+)
 from verifiers.report.error_table import error_line
 from verifiers.report.hits import preceding_hit
 from verifiers.report.invariants import invariants_line
@@ -36,6 +43,7 @@ def console_lines(record: RunRecord) -> list[str]:
             else []
         ),
         *(f"  {line}" for line in sentences.not_checked(record)),
+        *(f"  {line}" for line in mirror_sentences.notes(record)),
         *(f"  {box.line}" for box in app_stages.boxes(record)),
         *(f"  {line}" for reason in app_sentences.causes(record) for line in reason.lines),
         *(
@@ -141,6 +149,7 @@ def markdown(record: RunRecord) -> str:
     rest = f"{sentences.headline(record).removeprefix(lead)} {sentences.fault_summary(record)}"
     items[:0] = [
         *sentences.not_checked(record),
+        *mirror_sentences.notes(record),
         *(box.line for box in app_stages.boxes(record)),
         *app_checklist.imitated(record),
         *error_line(report.error_table),

@@ -17,6 +17,7 @@ from harness.journals.run_info import RunInfo, TopicInfo, read_info
 from harness.journals.verdict import VerifiedFault
 from verifiers.run_folder.app import AppRecord, read_app
 from verifiers.run_folder.group import GroupRecord, read_group
+from verifiers.run_folder.mirror import MirrorRecord, read_mirror
 from verifiers.run_folder.senders import with_senders
 
 TopicPartition = tuple[str, int]
@@ -38,7 +39,7 @@ class RunInput:
         changes: operations.jsonl, in the order of the requests.
         origin_ns: the zero of the run's time axis.
         group: None if the workload has no consumer group whose members join and leave.
-        app: None unless the run tests a user's application.
+        app: None unless the run tests a user's application, and `mirror` likewise.
     """
 
     path: Path
@@ -50,6 +51,7 @@ class RunInput:
     origin_ns: int
     group: GroupRecord | None = None
     app: AppRecord | None = None
+    mirror: MirrorRecord | None = None
     stuck_clients: tuple[StuckClient, ...] = ()
 
     @property
@@ -179,6 +181,7 @@ def read_run(path: Path) -> RunInput:
         origin_ns=info.origin_ns,
         group=read_group(info.group, MEMBERS.read(folder.path), info.origin_ns),
         app=read_app(folder.path, info.app),
+        mirror=read_mirror(folder.path, info.mirror),
         stuck_clients=tuple(STUCK_CLIENTS.read(folder.path)),
     )
 

@@ -17,7 +17,7 @@ from verifiers.spark import storage
 NOTE = ".home.json"
 """In a folder of fetched files: the run's location and the sizes of its large files."""
 
-_HISTORY = re.compile(r"history/(send|txn|poll|final|event|output|tables)/[^/]+\.parquet")
+_HISTORY = re.compile(r"history/(send|txn|poll|final|event|output|tables|mirror)/[^/]+\.parquet")
 _SEGMENT = re.compile(r"cluster/[^/]+/data[^/]*/[^/]+/[^/]+\.log")
 
 

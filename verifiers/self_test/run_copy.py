@@ -130,6 +130,11 @@ class RunCopy:
         table = pq.read_table(self.path / name)
         self._write_table(name, table.slice(0, table.num_rows - 1))
 
+    def append_rows(self, name: str, rows: Sequence[Mapping[str, object]]) -> None:
+        """Add rows to a Parquet file that is not in the inventory."""
+        table = pq.read_table(self.path / name)
+        self._write_table(name, pa.concat_tables([table, pa.Table.from_pylist(rows, table.schema)]))
+
     # -- everything else ---------------------------------------------------------------------------
 
     def write(self, name: str, content: bytes) -> None:

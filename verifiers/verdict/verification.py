@@ -6,6 +6,7 @@ from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import cache
+from typing import cast
 
 from pyspark.sql import DataFrame, SparkSession
 
@@ -14,6 +15,7 @@ from harness.core.errors import HistoryUnreadable
 from harness.journals.faults import by_decision
 from harness.journals.parsing import as_unreadable
 from harness.journals.verdict import Report
+from harness.journals.verdict_sections import MirrorSection
 from verifiers.catalogue.matching import with_defects
 from verifiers.checks.absences import RunFacts
 from verifiers.checks.execution import (
@@ -36,6 +38,7 @@ from verifiers.facts.features.feature import (
     FeatureInputs,
     build_features,
 )
+from verifiers.facts.features.mirror import MIRROR
 from verifiers.facts.features.topic_limits import removals_of
 from verifiers.facts.history.recorded import ANY_PARTITION, History
 from verifiers.facts.history.transactions import aborted_reads, committed_reads
@@ -445,6 +448,7 @@ class Verification:
             app=with_cases(results.features[APPLICATION].app[member.number], run, findings)
             if run.app
             else {},
+            mirror=cast("MirrorSection", evidence.figures.get(MIRROR, {})),
             liveness=evaluate_liveness(
                 run.info.available_within_s,
                 loaded.timeline.document,

@@ -17,6 +17,7 @@ from harness.campaigns.shared.campaign import Campaign, Cell, Session, open_fold
 from harness.campaigns.shared.campaign_state import CampaignState
 from harness.campaigns.shared.scenario_result import ScenarioResult, scenario_cell
 from harness.configuration.configure import with_topic
+from harness.configuration.mirror_settings import check_mirror
 from harness.core.deployment.needs import cluster_for_workload
 from harness.core.errors import UsageError
 from harness.core.fault import unmet_requirement
@@ -30,6 +31,7 @@ from harness.core.version import (
     numbers,
 )
 from harness.journals.run_dir import SCHEMA
+from workloads.mirror import Mirrored
 
 MISSED = 0.05
 """The accepted probability of declaring a release good although it has the finding."""
@@ -191,10 +193,16 @@ def compatible_with(scenario: Scenario, releases: Sequence[str]) -> Scenario:
 def on_release(scenario: Scenario, kafka: str) -> Scenario:
     """Return the scenario on another release, without the settings that release may lack.
 
+    With a mirror, it is the release of MirrorMaker, and the clusters stay as they are.
+
     Raises:
         UsageError: the release cannot provide the contract or a step, or the user supplied the
             cluster.
     """
+    if isinstance(scenario.workload, Mirrored):
+        workload = replace(scenario.workload, mirror_maker=kafka)
+        check_mirror(changed := replace(scenario, workload=workload))
+        return changed
     if not scenario.cluster.has_built_in_image:
         raise UsageError(
             "Cannot bisect: the run used your own brokers, so their version cannot be changed."

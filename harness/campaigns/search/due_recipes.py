@@ -8,7 +8,13 @@ from harness.campaigns.search.borrowed_settings import borrowed_plan
 from harness.campaigns.search.history import History
 from harness.campaigns.search.sampled_settings import workload_of
 from harness.campaigns.search.skipped_faults import fault_names
-from harness.campaigns.search.steering import APP, FULL_SPEED, OPENINGS, RECIPES, Recipe
+from harness.campaigns.search.steering import (
+    FULL_SPEED,
+    OPENINGS,
+    RECIPES,
+    Recipe,
+    recipe_of_program,
+)
 from harness.campaigns.search.turns import SearchSpace, Turn
 from harness.core.version import FIRST_SAMPLED_REPLICAS, numbers
 
@@ -21,8 +27,8 @@ _OF_PLAN = ("faults", "dense_faults", "patterns", "targets", "hold_s")
 def due_recipes(space: SearchSpace, history: History, turn: Turn) -> Iterator[tuple[str, Recipe]]:
     """Yield recipes with the key of their opening or situation, if any. The last always applies."""
     repeated = _repeated_plan(space, history, turn)
-    if APP.fits(turn.fixed):
-        yield "", replace(APP, settings=repeated.settings, seed=repeated.seed) if repeated else APP
+    if own := recipe_of_program(turn.fixed):
+        yield "", replace(own, settings=repeated.settings, seed=repeated.seed) if repeated else own
         return
     if space.swarms and not repeated:
         yield from _openings(space, history, turn)

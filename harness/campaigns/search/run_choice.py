@@ -10,7 +10,7 @@ from harness.campaigns.search.drawing import draw, draw_faults
 from harness.campaigns.search.due_recipes import due_recipes
 from harness.campaigns.search.history import Choice, History
 from harness.campaigns.search.sampled_settings import pair_probabilities
-from harness.campaigns.search.steering import APP, RECIPES, Recipe
+from harness.campaigns.search.steering import RECIPES, Recipe, recipe_of_program
 from harness.campaigns.search.swarm import CHOSEN
 from harness.campaigns.search.turns import SearchSpace, Turn, turn_of
 from harness.campaigns.shared.rarity import rarity_weights
@@ -89,7 +89,7 @@ def _follow_up(space: SearchSpace, history: History, turn: Turn) -> Choice | Non
     recent = (history.chosen.get(turn.index - n) for n in range(_AMONG_RUNS - 1))
     has_room = sum(bool(each and each.is_follow_up) for each in recent) < _FOLLOW_UPS
     # A lead is in a broker's log, and other runs test a program.
-    if not (has_room and space.swarms) or APP.fits(turn.fixed):
+    if not (has_room and space.swarms) or recipe_of_program(turn.fixed):
         return None
     followed = Counter(choice.purpose for choice in history.chosen.values())
     followed.update(space.earlier)

@@ -51,6 +51,7 @@ from faults.scheduling.targets import (
 )
 from faults.thread_delay import Area, ThreadDelay
 from harness.campaigns.search.app_swarm import AppSwarm
+from harness.campaigns.search.mirror_swarm import MirrorSwarm
 from harness.campaigns.search.sampled_settings import FETCH_BYTES, OFFSETS_CODEC, workload_of
 from harness.campaigns.search.swarm import DESTRUCTIVE, Swarm
 from harness.campaigns.search.tour import (
@@ -62,6 +63,7 @@ from harness.campaigns.search.tour import (
 )
 from harness.core.app.model import APP_WORKLOAD
 from harness.core.fault import Fault, Target
+from harness.core.mirror import MIRROR_WORKLOAD
 from harness.core.pattern import Alone, Pattern
 from harness.core.settings.record import RUN_TOPIC, RunSettings, settings
 from harness.core.version import SMALLEST_SEGMENT
@@ -151,6 +153,13 @@ APP = Recipe(
     swarm=AppSwarm, delays=(), borrows=False,
 )  # fmt: skip
 """For every run of a user's application, whose batches may not fit into a smaller segment."""
+MIRROR = replace(APP, workloads=(MIRROR_WORKLOAD,), swarm=MirrorSwarm)
+
+
+def recipe_of_program(fixed: RunSettings) -> Recipe | None:
+    """Return the only recipe of a search that tests a program or MirrorMaker."""
+    return next((each for each in (APP, MIRROR) if each.fits(fixed)), None)
+
 
 _KILL = (BrokerKill(),)
 _KILL_OR_ISOLATE = (*_KILL, Partition())

@@ -29,7 +29,7 @@ from harness.journals.run_dir import SCHEMA, RunDir
 from harness.journals.run_info import read_info
 from harness.journals.timeline import TIMELINE
 from harness.journals.verdict import BrokerException, Report, read_verdict
-from harness.run.app.app_run import run_of
+from harness.run.kinds import run_of
 from harness.run.nemesis import plan
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.oracle.table import may_occur

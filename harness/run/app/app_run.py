@@ -10,8 +10,9 @@ from harness.core.app.model import AppSpec
 from harness.core.errors import WaitTimeout
 from harness.core.fault import fault_traits
 from harness.core.fault_hooks import fault_hooks
-from harness.core.scenario import Scenario, Step
+from harness.core.scenario import Step
 from harness.core.schedule import Checklist
+from harness.core.support.progress import Say
 from harness.core.workload_hooks import workload_hooks
 from harness.run.app.applicability import as_tried, why_untried
 from harness.run.app.comparer import check_queries
@@ -29,12 +30,6 @@ _LANE_TICK_S = 0.2
 queries it does not, because the inputs stop soon after a fault has begun, and some must meet it."""
 _CHECKED: set[str] = set()
 """Checking queries starts Spark, so a campaign does it once for the same settings."""
-
-
-def run_of(scenario: Scenario) -> ScenarioRun:
-    """Return the kind of run that a scenario needs."""
-    spec = workload_hooks(scenario.workload).application
-    return AppRun(scenario, spec) if spec else ScenarioRun(scenario)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +53,8 @@ class AppRun(ScenarioRun):
             return ScenarioRun(lanes.scenario).again(lanes.context.run_dir.path, seed)
         return ScenarioRun.again(self, run, seed)
 
-    def preflight(self) -> None:
+    def preflight(self, say: Say) -> None:
+        del say
         if self.spec.queries and (setup := workload_hooks(self.scenario.workload).app_setup_plan):
             if (settings := repr((self.spec, setup.formats))) not in _CHECKED:
                 check_queries(self.spec, setup.formats)
@@ -120,5 +116,5 @@ class AppRun(ScenarioRun):
             ledger.forget_arrived()
         kinds = {step.lane for step in steps if not step.case}
         app.has_other_lanes = kinds not in ({"faults"}, {"operations"})
-        await_load = app.recovery.await_processing
-        self._inject_faults(context, apps=app.stages, await_load=await_load, from_s=used_s)
+        context.await_load = app.recovery.await_processing
+        self._inject_faults(context, apps=app.stages, from_s=used_s)

@@ -16,6 +16,7 @@ from tests.spark.stories import (
     invariants,
     late_requests,
     machine,
+    mirror,
     operations,
     order,
     ownership,
@@ -66,4 +67,5 @@ STORIES = (
     *applications.STORIES,
     *pipelines.STORIES,
     *results.STORIES,
+    *mirror.STORIES,
 )

@@ -93,6 +93,9 @@ def effects(
     for fault in events.run.app_faults:
         if proven.get(fault.id) and events.run.app and events.run.app.was_processing(fault):
             by_id[fault.id] = Effect(felt="felt", signs=("the program was processing",))
+        elif proven.get(fault.id) and events.run.mirror:
+            # The run injects a fault only once it has seen that.
+            by_id[fault.id] = Effect(felt="felt", signs=("MirrorMaker was copying",))
     for fault in events.run.thread_delays:
         if proven.get(fault.id):
             sign = f"threads were delayed {fault.details('heal').get(HIT_COUNT, 0):,} times"

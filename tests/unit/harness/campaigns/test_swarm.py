@@ -15,6 +15,7 @@ from faults.partition import Partition
 from faults.scheduling.targets import Receivers
 from harness.campaigns.search.app_swarm import APP_FAMILY
 from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.mirror_swarm import MIRROR_FAMILIES
 from harness.campaigns.search.steering import FULL_SPEED, OPENINGS, RECIPES
 from harness.campaigns.search.swarm import CHOSEN, DESTRUCTIVE, FAMILIES, ISOLATIONS, Swarm
 from harness.campaigns.search.turns import SearchSpace, turn_of
@@ -74,7 +75,7 @@ def names(faults):
 
 
 def test_every_built_in_fault_can_be_chosen_except_three():
-    listed = names(chain(*FAMILIES, DESTRUCTIVE, APP_FAMILY))
+    listed = names(chain(*FAMILIES, DESTRUCTIVE, APP_FAMILY, *MIRROR_FAMILIES))
     listed |= {"app_kill", BURST, DELAYS}
     dense = names(f for cell in default_cells() for f in cell.run.scenario.schedule.dense_faults)
     built_in = {name for name in FAULTS if FAULTS[name].__module__.startswith("faults.")}

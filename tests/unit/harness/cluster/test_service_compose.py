@@ -158,7 +158,8 @@ def test_init_proposes_a_stage_for_each_service_that_uses_kafka(tmp_path, invoke
 
     assert invoke("init", str(path), "--compose", str(tmp_path / "shop.yaml"))[0] == 0
 
-    assert yaml.safe_load(text := path.read_text())["stages"] == {
+    text = path.read_text()
+    assert yaml.safe_load(text)["stages"] == {
         "bill": {"service": "bill", "input": "orders", "output": "invoices"},
         "ship": {"service": "ship", "input": "invoices", "output": "parcels"},
     }

@@ -27,7 +27,7 @@ from harness.core.fault import Evidence
 from harness.core.schedule import schedule_of, with_all_cases
 from harness.journals.app import AppCase
 from harness.run.app import actions
-from harness.run.app.app_run import AppRun, run_of
+from harness.run.app.app_run import AppRun
 from harness.run.app.applicability import limit_s, why_untried
 from harness.run.app.by_queries import ByQueries
 from harness.run.app.case_board import CaseBoard
@@ -35,6 +35,7 @@ from harness.run.app.checklist import ChecklistRun
 from harness.run.app.lanes import Lane, Lanes
 from harness.run.app.matching import Settled
 from harness.run.app.pace import Pace, usual_s
+from harness.run.kinds import run_of
 from harness.run.nemesis import plan, plan_json
 from tests.documented import ROOT
 from tests.scenarios import document_of, scenario_of

@@ -136,11 +136,11 @@ def test_the_rare_commits_of_a_program_with_a_feed_are_awaited(monkeypatch, verd
 
 
 def test_random_faults_know_the_commit_interval_too(monkeypatch, verdict):
-    def kill_once(_, context, apps, await_load, from_s):
+    def kill_once(_, context, apps, from_s):
         journal = FaultJournal(context.run_dir.path)
         injector = Injector(cluster=context.cluster, journal=journal, apps=apps, stop=apps[0].stop)
         pause(10)
-        await_load(math.inf)
+        context.await_load(math.inf)
         fault = AppKill(before="Produce")
         header = Header(fault_id="1", fault=fault, target="", at_s=from_s, hold_s=2)
         injector.heal(injector.inject(header, [Program()]))

@@ -1,0 +1,24 @@
+"""Checks that the rest of a scenario fits the presence of a mirror."""
+
+from harness.core.errors import UsageError
+from harness.core.fault import describe, fault_traits
+from harness.core.fault_hooks import fault_hooks
+from harness.core.scenario import Scenario
+from harness.core.schedule import scheduled_faults
+from harness.core.workload_hooks import workload_hooks
+
+
+def check_mirror(scenario: Scenario) -> None:
+    """Raise UsageError unless it does."""
+    mirror, cluster = workload_hooks(scenario.workload).mirror, scenario.cluster
+    for fault in scheduled_faults(scenario.schedule):
+        name = describe(fault)["name"]
+        if fault_hooks(fault).needs_mirror and not mirror:
+            raise UsageError(f"{name} needs a mirror to hit: give --mirror-maker VERSION.")
+        if mirror and fault_traits(fault).destroys_data:
+            raise UsageError(f"The source of a mirror must lose nothing: leave out {name}.")
+    if mirror and not (cluster.has_built_in_image and cluster.security == "plaintext"):
+        raise UsageError(
+            "--mirror-maker starts two built-in clusters in plaintext: leave out --bootstrap, "
+            "--compose, --kubernetes, --image and --security."
+        )

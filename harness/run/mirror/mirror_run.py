@@ -1,0 +1,66 @@
+"""The run that tests MirrorMaker. Its own cluster is the source."""
+
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from confluent_kafka import KafkaException
+
+from harness.core.errors import ClusterBroken, WaitTimeout
+from harness.core.mirror import MIRROR, MirrorSpec
+from harness.provision.mirror_maker import mirror_command
+from harness.run.context import RunContext
+from harness.run.mirror.failover import Failover
+from harness.run.mirror.session import MirrorSession
+from harness.run.nemesis import plan
+from harness.run.scenario_run import ScenarioRun
+
+
+@dataclass(frozen=True, slots=True)
+class MirrorRun(ScenarioRun):
+    """Starts the mirror before the load, and loses the source after the faults."""
+
+    spec: MirrorSpec
+
+    def described(self) -> Mapping[str, Any]:
+        # A dataclass with slots is recreated, which breaks `super()` without arguments.
+        return {**ScenarioRun.described(self), "mirror": self.spec}
+
+    def preflight(self, say: Callable[[str], None]) -> None:
+        mirror_command(self.spec.release, say=say)
+
+    def _apply_load(self, context: RunContext) -> None:
+        context.spoils_cluster, scope = True, ExitStack()
+        context.at_end.append(scope.close)
+        with context.phase("mirror", "the target and MirrorMaker to start"):
+            session = MirrorSession(self.spec, self.topics(context.seed)[0], context, scope)
+            session.start()
+            session.baseline()
+        context.fault_state[MIRROR], context.await_load = session.worker, session.await_copying
+        ScenarioRun._apply_load(self, context)
+        if context.stop.is_set() or context.ended_early:
+            return
+        failover = Failover(session, context)
+        with context.phase("failover"):
+            _succeeds(session.await_copying, "The mirror had not recovered", context)
+            # Further attempts at a step have other ids than numbers.
+            lose = partial(failover.lose_source, len(plan(self.scenario, context.seed)) + 1)
+            if _succeeds(lose, "The failover was not completed", context):
+                read = partial(failover.read, context.run_dir.path)
+                context.after_load.append(partial(_finish, read, context))
+        session.worker.require_routes()
+
+
+def _finish(read: Callable[[], None], context: RunContext) -> None:
+    _succeeds(read, "The clusters of the mirror were not read", context)
+
+
+def _succeeds(step: Callable[[], None], problem: str, context: RunContext) -> bool:
+    try:
+        step()
+    except (ClusterBroken, WaitTimeout, KafkaException) as error:
+        context.note([f"{problem}: {error}"])
+        return False
+    return True

@@ -1,0 +1,219 @@
+"""Starts the target, MirrorMaker and the source's added load, and waits for the mirror."""
+
+import math
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, closing
+from random import Random
+from typing import Literal
+
+from harness.cluster.kafka_cluster import KafkaCluster
+from harness.cluster.pool import open_cluster, remove
+from harness.core.cluster import TopicSpec
+from harness.core.deployment.spec import ClusterSpec
+from harness.core.errors import UsageError, WaitTimeout
+from harness.core.mirror import MirrorSpec
+from harness.core.wait import occurs
+from harness.journals.mirror import MIRROR_EVENTS, CheckpointDue, MirrorStuck, TaskFailed
+from harness.run.app.readiness import log_tail
+from harness.run.context import RunContext
+from harness.run.mirror.follower import Follower
+from harness.run.mirror.formats import now_ms
+from harness.run.mirror.groups import AHEAD, CURRENT, IDLE, LAGGING, Groups, Place
+from harness.run.mirror.shapes import (
+    COMPACTED,
+    DELETED,
+    FEW,
+    MANY,
+    QUIET,
+    TRANSACTIONS,
+    Shapes,
+    ShapeWriter,
+)
+from harness.run.mirror.worker import Worker
+from harness.run.watcher import Watcher
+
+_START_S, _STUCK_S = 240.0, 120.0
+_ROUNDS = 3
+"""After this many further checkpoints of one group, the task has seen what came before them."""
+_TARGET_CONFIG = (("log.retention.check.interval.ms", "1000"),)
+"""What a topic's settings permit to delete is then gone before the run ends."""
+
+
+class MirrorSession:
+    """`scope` removes what it starts.
+
+    Attributes:
+        busy: the topics that keep getting records, and `due` those that have been copied in full.
+        load: the watchers that write to the source.
+    """
+
+    def __init__(
+        self, spec: MirrorSpec, main: TopicSpec, context: RunContext, scope: ExitStack
+    ) -> None:
+        self.spec, self._context, self._scope = spec, context, scope
+        self.source, say = context.cluster, context.progress.say
+        self.busy, self.due = (main.name, TRANSACTIONS), set[str]()
+        self.topics = *self.busy, QUIET, COMPACTED
+        self._random = Random(f"{context.seed}/mirror")  # noqa: S311 (seeded)
+        self._shapes, folder = Shapes.draw(self._random), context.run_dir.path / "mirror"
+        (folder / "target").mkdir(parents=True)
+        self.record = scope.enter_context(closing(MIRROR_EVENTS.open(context.run_dir.path))).append
+        own = ClusterSpec(
+            kafka=self.source.spec.unpatched_kafka, brokers=spec.brokers, config=_TARGET_CONFIG
+        )
+        run = f"{context.run_dir.name}-target"
+        self.target: KafkaCluster = open_cluster(own, run=run, folder=folder / "target", say=say)
+        scope.callback(remove, self.target, say)
+        scope.callback(self.target.save_logs)
+        self.writer = ShapeWriter(self.source, main, self._shapes, Random(self._random.random()))  # noqa: S311 (seeded)
+        lag_s = self._random.uniform(10, 40)
+        self.groups = scope.enter_context(closing(Groups(self.source, self.busy, lag_s)))
+        self.follower = scope.enter_context(closing(Follower(self.target, self.topics, self.busy)))
+        self.worker = Worker(
+            spec, {"source": self.source, "target": self.target}, folder, self.record, scope, say
+        )
+        self.load = [
+            Watcher("writer of transactions", self.writer.transact, every_s=0.2),
+            Watcher("commits of the groups", self.groups.follow, every_s=0.5),
+        ]
+        self._is_stuck = False
+
+    def start(self) -> None:
+        """Raise UsageError if MirrorMaker does not begin to work."""
+        self.writer.write_early()
+        # A group that appears later would restart the task, which may then forget earlier syncs.
+        self.groups.commit(IDLE, {(QUIET, FEW): 0})
+        self.groups.follow()
+        self.worker.start(self.topics)
+        for watcher in (
+            *self.load,
+            Watcher("watch of the target", self.follower.poll, every_s=0.2),
+        ):
+            watcher.start()
+            self._scope.callback(self._stop, watcher)
+        exits, stop = self.worker.instances.unexpected_exits, self._context.stop
+        occurs(
+            lambda: self._rounds() or exits or self.worker.has_failed_task(), timeout_s=_START_S,
+            interval_s=0.5, stop=stop, what="MirrorMaker's first checkpoint",
+        )  # fmt: skip
+        if not (self._rounds() or stop.is_set()):
+            what = "checkpoint" if self.follower.newest_ms else "record"
+            message = f"MirrorMaker {self.spec.release} wrote no {what}, so no fault was injected."
+            raise UsageError("\n".join([message, *log_tail(self.worker.log)]))
+
+    def baseline(self) -> None:
+        """Without a fault, write the quiet topics, and let the groups commit in them."""
+        shapes, random = self._shapes, self._random
+        self.writer.write_compacted()
+        self._await_copies(COMPACTED, {0: shapes.compacted})
+        self.await_checkpoints()
+        self.writer.write_late()
+        kept = shapes.ends | {DELETED: shapes.ends[DELETED] - shapes.deleted}
+        self._await_copies(QUIET, kept)
+        self.await_checkpoints()
+        ends = {(QUIET, number): end for number, end in shapes.ends.items()}
+        for group in (AHEAD, CURRENT):
+            self.groups.commit(group, ends | {(COMPACTED, 0): shapes.compacted})
+        self.groups.commit(LAGGING, {place: random.randint(0, end) for place, end in ends.items()})
+        self.groups.commit(IDLE, {(QUIET, MANY): random.randint(1, shapes.ends[MANY] // 2)})
+        since_ms = now_ms()
+        if self.await_checkpoints(2 * _ROUNDS):
+            for (topic, partition), offset in self.groups.latest(IDLE).items():
+                self.record(
+                    CheckpointDue(
+                        time_ns=time.monotonic_ns(), since_ms=since_ms, group=IDLE, topic=topic,
+                        partition=partition, offset=offset,
+                    )
+                )  # fmt: skip
+
+    def await_copying(self, limit_s: float = math.inf) -> None:
+        """Wait for checkpoints, and for copies of later records, or raise WaitTimeout."""
+        since_ms, newest_ms = now_ms(), self.follower.newest_ms
+        before = self._source_ends()
+
+        def lagging() -> list[Place]:
+            return [place for place in before if newest_ms.get(place, 0) < since_ms]
+
+        def owed() -> str:
+            grown = {
+                place for place, end in self._source_ends().items() if end > before.get(place, end)
+            }
+            return next((place[0] for place in lagging() if place in grown), "")
+
+        has_copied = self._await(
+            "records", lambda: not lagging(), lambda: [newest_ms.get(p) for p in lagging()], owed,
+            limit_s,
+        )  # fmt: skip
+        if not (has_copied and self.await_checkpoints(limit_s=limit_s)):
+            raise WaitTimeout("MirrorMaker had not resumed its work.")
+
+    def await_checkpoints(self, rounds: int = _ROUNDS, limit_s: float = math.inf) -> bool:
+        """Each transaction causes an offset sync, so each round has one for the group AHEAD."""
+        due, place = self._rounds() + rounds, (TRANSACTIONS, 0)
+        offset = self.groups.latest(AHEAD).get(place, 0)
+        return self._await(
+            "checkpoints", lambda: self._rounds() >= due, self._rounds,
+            lambda: TRANSACTIONS * (self.groups.latest(AHEAD).get(place, 0) > offset), limit_s,
+        )  # fmt: skip
+
+    def _await_copies(self, topic: str, counts: dict[int, int]) -> None:
+        def ends() -> dict[int, int]:
+            name = self.follower.remote.get(topic)
+            return self.target.stable_ends(name) if name else {}
+
+        def has_all() -> bool:
+            known = ends()
+            return all(known.get(number, -1) >= count for number, count in counts.items())
+
+        if self._await("records", has_all, ends, lambda: topic):
+            self.due.add(topic)
+
+    def _await(
+        self,
+        lacking: Literal["records", "checkpoints"],
+        is_done: Callable[[], bool],
+        progress: Callable[[], object],
+        owed: Callable[[], str],
+        limit_s: float = math.inf,
+    ) -> bool:
+        """Wait for as long as `progress` changes. `owed` names a topic with work that is left."""
+        state, since_s, context = progress(), time.monotonic(), self._context
+
+        def is_over() -> bool:
+            nonlocal state, since_s
+            context.report_counts()
+            if has_failed := self.worker.has_failed_task():
+                context.progress.say("A task of MirrorMaker has failed, so it is restarted.")
+                self.record(TaskFailed(time_ns=time.monotonic_ns()))
+                self.worker.instances.restart()
+                occurs(
+                    lambda: not self.worker.has_failed_task(), timeout_s=_STUCK_S, what="its start"
+                )
+            if (latest := progress()) != state or not (
+                has_failed or self.source.has_full_isr(self.busy)
+            ):
+                state, since_s = latest, time.monotonic()
+            return is_done() or time.monotonic() > since_s + _STUCK_S
+
+        limit_s = 0 if self._is_stuck else min(limit_s, 5 * _STUCK_S)
+        what = f"MirrorMaker to write {lacking}"
+        has_ended = occurs(is_over, timeout_s=limit_s, interval_s=0.5, stop=context.stop, what=what)
+        if has_ended and not is_done() and (topic := owed()):
+            self._is_stuck, still_s = True, round(time.monotonic() - since_s, 1)
+            self.record(
+                MirrorStuck(
+                    time_ns=time.monotonic_ns(), lacking=lacking, topic=topic, still_s=still_s
+                )
+            )
+        return is_done()
+
+    def _rounds(self) -> int:
+        return self.follower.checkpoints[AHEAD, self.follower.remote.get(TRANSACTIONS, ""), 0]
+
+    def _source_ends(self) -> dict[Place, int]:
+        return {(t, n): end for t in self.busy for n, end in self.source.stable_ends(t).items()}
+
+    def _stop(self, watcher: Watcher) -> None:
+        watcher.stop()
+        self._context.note([watcher.failure] if watcher.failure else [])

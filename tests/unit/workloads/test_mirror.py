@@ -1,0 +1,91 @@
+"""The settings of a run with MirrorMaker, and the properties that it gets."""
+
+from pathlib import Path
+
+import pytest
+
+from harness.campaigns.narrowing.bisect import on_release
+from harness.core.errors import UsageError
+from harness.core.mirror import MirrorSpec
+from harness.parsers.mirror_properties import run_properties
+from tests.scenarios import scenario_of
+
+EXAMPLE = Path(__file__).parents[3] / "examples" / "mirror" / "mm2.properties"
+FLOW = "clusters = a, b\na->b.enabled = true\n"
+
+
+@pytest.fixture
+def scenario(tmp_path):
+    def with_file(text=None, **flags):
+        if text is not None:
+            (tmp_path / "mm2.properties").write_text(text)
+            flags["mirror_config"] = str(tmp_path / "mm2.properties")
+        return scenario_of({"mirror_maker": "4.4.0", **flags})
+
+    return with_file
+
+
+def properties(scenario):
+    return run_properties(scenario.workload.mirror, {"a": "one:1", "b": "two:2"}, ["x.y"], 3)
+
+
+def test_the_flag_chooses_the_scenario(scenario):
+    assert (scenario().name, scenario().workload.mirror) == ("mirror", MirrorSpec(release="4.4.0"))
+    assert not scenario(mirror_maker="2.6.3").workload.mirror.syncs_groups
+
+
+def test_the_file_decides_what_is_promised(scenario):
+    spec = scenario(EXAMPLE.read_text()).workload.mirror
+    plain = scenario(FLOW + "a.exactly.once.source.support = enabled").workload.mirror
+
+    assert (spec.source, spec.target) == ("west", "east")
+    assert (spec.is_exactly_once, spec.reads_committed, spec.syncs_groups) == (True, True, True)
+    assert (plain.is_exactly_once, plain.reads_committed, plain.syncs_groups) == (False,) * 3
+
+
+def test_no_address_or_login_of_the_file_is_used(scenario):
+    private = (
+        "a.bootstrap.servers", "a.consumer.bootstrap.servers", "a->b.target.bootstrap.servers",
+        "c.bootstrap.servers", "b.sasl.jaas.config", "ssl.key.password", "config.providers",
+        "b.rest.advertised.host.name", "listeners", "metric.reporters", "a->b.topics",
+    )  # fmt: skip
+    kept = {"offset.lag.max": "0", "offset-syncs.topic.location": "target", "tasks.max": "3"}
+    lines = [f"{key} = {text}" for key, text in (dict.fromkeys(private, "private") | kept).items()]
+
+    used, changed = properties(scenario(FLOW + "\n".join(lines)))
+
+    assert "private" not in used.values()
+    assert set(changed) == set(private)
+    assert kept.items() <= used.items()
+    assert (used["a.bootstrap.servers"], used["a->b.topics"]) == ("one:1", r"x\.y")
+
+
+@pytest.mark.parametrize(
+    ("text", "flags", "message"),
+    [
+        (None, {"mirror_maker": "2.3.1"}, "from 2.4.0 on"),
+        (None, {"mirror_maker": "latest"}, "from 2.4.0 on"),
+        (None, {"mirror_config": "/no/such/file"}, "cannot be read"),
+        (None, {"faults": "disk_wipe"}, "must lose nothing"),
+        (None, {"unclean_election": "on"}, "must lose nothing"),
+        (None, {"security": "ssl"}, "in plaintext"),
+        ("name = connector", {}, "enables no flow"),
+        (FLOW + "emit.checkpoints.enabled = false", {}, "no group could fail over"),
+        (EXAMPLE.read_text(), {"mirror_maker": "3.4.1"}, "no exactly-once mode"),
+    ],
+)
+def test_what_cannot_be_tested_is_refused(scenario, text, flags, message):
+    with pytest.raises(UsageError, match=message):
+        scenario(text, **flags)
+
+
+@pytest.mark.parametrize("flags", [{"faults": "mirror_kill"}, {"workload": "mirror"}])
+def test_a_mirror_needs_its_release(flags):
+    with pytest.raises(UsageError, match="give --mirror-maker"):
+        scenario_of(flags)
+
+
+def test_bisect_changes_the_mirror_and_not_the_clusters(scenario):
+    changed = on_release(scenario(), "3.4.0")
+
+    assert (changed.workload.mirror.release, changed.cluster) == ("3.4.0", scenario().cluster)

@@ -1,0 +1,40 @@
+"""Checkpoints of MirrorMaker that are missing, or that go back."""
+
+from pyspark.sql import DataFrame
+
+from verifiers.checks.checker import Severity, checker, offences
+from verifiers.checks.details import columns
+
+_NONE = "offset of a group got no checkpoint", "offsets of groups got no checkpoint"
+_BACK = "checkpoint went back", "checkpoints went back"
+
+
+@checker(
+    "mirror-checkpoint",
+    severity=Severity.PASSED_OVER,
+    one="checkpoint is missing or went back",
+    many="checkpoints are missing or went back",
+    kind_phrases={
+        **dict.fromkeys(("missing", "lagging"), _NONE),
+        **dict.fromkeys(("backward", "backward-at-start", "forgotten"), _BACK),
+    },
+)
+def mirror_checkpoint(mirror_wrong_checkpoints: DataFrame) -> DataFrame:
+    """Find a group's offsets that get no checkpoint, and checkpoints below their predecessor.
+
+    One row for each, at the group's offset in the source. Kinds:
+
+    - missing: without any fault, the offset got none in several rounds, although an offset sync at
+      or before it exists.
+    - lagging: the same, for a group that is behind the latest sync.
+    - backward: the checkpoint is lower than the one before, although the group's offset is not.
+    - backward-at-start: the same, and the task for checkpoints has started between the two.
+    - forgotten: the same, in a release that keeps its checkpoints only in memory.
+
+    Source: KIP-382; the Javadoc of OffsetSyncStore and MirrorCheckpointTask.
+    """
+    return offences(
+        mirror_wrong_checkpoints,
+        offset="upstream",
+        detail=columns("group", "previous", target_offset="downstream"),
+    )

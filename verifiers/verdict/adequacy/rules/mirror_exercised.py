@@ -1,0 +1,27 @@
+"""The rule `mirror-exercised`."""
+
+from verifiers.facts.features.mirror import MIRROR
+from verifiers.verdict.adequacy.evidence import RunEvidence
+from verifiers.verdict.adequacy.rule import RuleResult, not_applicable, rule, rule_result
+from verifiers.verdict.adequacy.rules.load_during_faults import FEWEST_ACKED
+
+
+@rule("mirror-exercised")
+def mirror_exercised(evidence: RunEvidence) -> RuleResult:
+    """The groups failed over, both clusters were read, and MirrorMaker did each of its jobs."""
+    if (mirror := evidence.run.mirror) is None:
+        return not_applicable("The run has no mirror.")
+    if mirror.read is None:
+        return rule_result(["The failover was not completed, or the two clusters were not read."])
+    figures = evidence.figures[MIRROR]
+    lacks = {
+        f"only {figures['copied']:,} records were copied": figures["copied"] < FEWEST_ACKED,
+        "no offset sync was found": not figures["syncs"],
+        "no checkpoint was found": not figures["checkpoints"],
+        "no offset was synced to a group": mirror.spec.syncs_groups
+        and not figures["synced_offsets"],
+        "the baseline was not completed": not mirror.due,
+    }
+    return rule_result(
+        f"The mirror was not checked in full: {text}." for text, applies in lacks.items() if applies
+    )
