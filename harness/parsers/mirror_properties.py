@@ -22,12 +22,14 @@ _KEPT = "dedicated.mode.enable.internal.rest"
 _INTERVALS_S = {
     "emit.checkpoints": 1, "sync.group.offsets": 1, "refresh.topics": 2, "refresh.groups": 2,
 }  # fmt: skip
+_DELAY = "scheduled.rebalance.max.delay.ms"
 _WORKER = {
-    "offset.flush.interval.ms": "5000", "session.timeout.ms": "6000",
-    "heartbeat.interval.ms": "1000", "scheduled.rebalance.max.delay.ms": "0",
-    "offset.storage.partitions": "1", "status.storage.partitions": "1",
+    "offset.flush.interval.ms": "5000", "offset.storage.partitions": "1",
+    "status.storage.partitions": "1",
 }  # fmt: skip
-"""A restart would otherwise take minutes. The user's values win."""
+"""The user's values win."""
+_RESTART = {"session.timeout.ms": "6000", "heartbeat.interval.ms": "1000", _DELAY: "1000"}
+"""A restart would otherwise take minutes. Only a delay of 0, which turns it off, is kept."""
 
 
 def read_properties(path: str | None) -> dict[str, str]:
@@ -99,7 +101,12 @@ def run_properties(
         "", "checkpoints.topic.", "heartbeats.topic.", "offset-syncs.topic.", "offset.storage.",
         "status.storage.", "config.storage.",
     )  # fmt: skip
-    own = {
+    restart = {
+        f"{alias}.{key}": "0" if given.get(f"{alias}.{key}", given.get(key)) == "0" else text
+        for alias in bootstrap
+        for key, text in _RESTART.items()
+    }
+    own = restart | {
         "clusters": f"{spec.source}, {spec.target}",
         **{f"{alias}.bootstrap.servers": servers for alias, servers in bootstrap.items()},
         **{f"{alias}.listeners": "http://127.0.0.1:0" for alias in bootstrap},
@@ -117,5 +124,5 @@ def run_properties(
         for key, text in _WORKER.items()
     }
     changed = [key for key in given if key not in kept or own.get(key, given[key]) != given[key]]
-    changed += [key for key in kept if f"{flow}.{key}" in own]
+    changed += [key for key in kept if key in _RESTART or f"{flow}.{key}" in own]
     return workers | kept | own, changed

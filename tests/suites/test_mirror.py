@@ -37,7 +37,7 @@ def test_the_current_release_is_valid(tmp_path, flags):
     ("release", "kinds"),
     [
         ("3.4.0", {"mirror-offset": "checkpoint", "mirror-checkpoint": "lagging"}),
-        ("2.6.3", {"mirror-lost": "deleted", "mirror-checkpoint": "missing"}),
+        ("2.7.2", {"mirror-lost": "deleted", "mirror-checkpoint": "lagging"}),
     ],
 )
 def test_the_bugs_of_an_old_release_are_found(tmp_path, release, kinds):

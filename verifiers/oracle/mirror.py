@@ -53,12 +53,6 @@ MIRROR = (
     rule_set(
         "mirror-checkpoint",
         "A group's offset got no checkpoint, or its checkpoint went back.",
-        permitted(
-            "From 3.4.1 to 3.7.0, checkpoints keep their order only while their task runs.",
-            "forgotten",
-            source="KAFKA-15905",
-            by="that release of MirrorMaker",
-        ),
         forbidden(
             "Without a checkpoint, the group resumes by auto.offset.reset after a failover.",
             "missing",
@@ -66,7 +60,7 @@ MIRROR = (
             source="KIP-382",
         ),
         forbidden("Checkpoints go back only if their group does.", source=_STORE),
-        kinds=("missing", "lagging", "backward", "backward-at-start", "forgotten"),
+        kinds=("missing", "lagging", "backward", "backward-at-start"),
     ),
     rule_set(
         "mirror-stuck",

@@ -116,9 +116,6 @@ WITHOUT_EVENT: Mapping[str, Mapping[str, tuple[str, ...]]] = {
         "app-result": ("at-least-once",),
         "mirror-duplicate": ("MirrorMaker's default mode",),
     },
-    "The checker gives this kind only across a start of the task, as MirrorMaker's log shows.": {
-        "mirror-checkpoint": ("that release of MirrorMaker",),
-    },
     "It is no violation, and the incomplete final read makes the verdict UNKNOWN.": {
         "unseen": ("",),
     },

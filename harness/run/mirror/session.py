@@ -105,6 +105,7 @@ class MirrorSession:
     def baseline(self) -> None:
         """Without a fault, write the quiet topics, and let the groups commit in them."""
         shapes, random = self._shapes, self._random
+        starts, passed = self.worker.task_starts_ms(), self.groups.latest(AHEAD)
         self.writer.write_compacted()
         self._await_copies(COMPACTED, {0: shapes.compacted})
         self.await_checkpoints()
@@ -116,7 +117,12 @@ class MirrorSession:
         for group in (AHEAD, CURRENT):
             self.groups.commit(group, ends | {(COMPACTED, 0): shapes.compacted})
         self.groups.commit(LAGGING, {place: random.randint(0, end) for place, end in ends.items()})
-        self.groups.commit(IDLE, {(QUIET, MANY): random.randint(1, shapes.ends[MANY] // 2)})
+        # A task that starts keeps only the latest sync of a partition.
+        if self.worker.task_starts_ms() == starts:
+            many = {(QUIET, MANY): random.randint(1, shapes.ends[MANY] // 2)}
+            self.groups.commit(
+                IDLE, many | {p: n for p, n in passed.items() if p[0] == TRANSACTIONS}
+            )
         since_ms = now_ms()
         if self.await_checkpoints(2 * _ROUNDS):
             for (topic, partition), offset in self.groups.latest(IDLE).items():

@@ -124,15 +124,11 @@ def translations():
 
 def checkpoints():
     logs, back = ("abcd", "abcd"), [("checkpoint", 3, 3), ("checkpoint", 3, 1)]
-    for kind, ruling, more in (
-        ("backward", FORBIDDEN, {"release": "3.6.0", "task_starts_ms": [5, 25]}),
-        ("backward-at-start", FORBIDDEN, {"task_starts_ms": [15]}),
-        ("forgotten", PERMITTED, {"release": "3.6.0", "task_starts_ms": [15]}),
-    ):
+    for kind, starts in (("backward", [5, 25]), ("backward-at-start", [15])):
         yield case(
             f"a checkpoint is {kind}", *logs,
             found("checkpoint", kind, 3, group="g", previous=3, target_offset=1), offsets=back,
-            ruling=ruling, **more,
+            task_starts_ms=starts,
         )  # fmt: skip
     yield case("the group went back too", *logs, offsets=[back[0], ("checkpoint", 1, 1)])
     due = {"event": "checkpoint-due", "time_ns": 1, "since_ms": 25, "group": "g", "offset": 1}

@@ -60,6 +60,13 @@ def test_no_address_or_login_of_the_file_is_used(scenario):
     assert (used["a.bootstrap.servers"], used["a->b.topics"]) == ("one:1", r"x\.y")
 
 
+@pytest.mark.parametrize(("given", "used"), [(None, "1000"), ("300000", "1000"), ("0", "0")])
+def test_the_delay_of_a_rebalance_is_short_and_only_the_user_turns_it_off(scenario, given, used):
+    key = "b.scheduled.rebalance.max.delay.ms"
+
+    assert properties(scenario(FLOW + f"{key} = {given}" * bool(given)))[0][key] == used
+
+
 @pytest.mark.parametrize(
     ("text", "flags", "message"),
     [

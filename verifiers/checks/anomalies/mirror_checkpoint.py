@@ -16,7 +16,7 @@ _BACK = "checkpoint went back", "checkpoints went back"
     many="checkpoints are missing or went back",
     kind_phrases={
         **dict.fromkeys(("missing", "lagging"), _NONE),
-        **dict.fromkeys(("backward", "backward-at-start", "forgotten"), _BACK),
+        **dict.fromkeys(("backward", "backward-at-start"), _BACK),
     },
 )
 def mirror_checkpoint(mirror_wrong_checkpoints: DataFrame) -> DataFrame:
@@ -29,7 +29,6 @@ def mirror_checkpoint(mirror_wrong_checkpoints: DataFrame) -> DataFrame:
     - lagging: the same, for a group that is behind the latest sync.
     - backward: the checkpoint is lower than the one before, although the group's offset is not.
     - backward-at-start: the same, and the task for checkpoints has started between the two.
-    - forgotten: the same, in a release that keeps its checkpoints only in memory.
 
     Source: KIP-382; the Javadoc of OffsetSyncStore and MirrorCheckpointTask.
     """

@@ -9,7 +9,6 @@ from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import from_arrow_schema
 from pyspark.sql.types import ArrayType
 
-from harness.core.version import numbers
 from harness.history.mirror import OFFSETS, OFFSETS_FILE, RECORDS, RECORDS_FILE
 from harness.journals.verdict_sections import MirrorSection
 from verifiers.facts.features.feature import FeatureFrames, FeatureInputs, feature
@@ -28,11 +27,8 @@ STALLS_SCHEMA = struct(topic=TEXT, kind=TEXT, time_ns=LONG, still_ms=LONG)
 _PARTITIONS_SCHEMA = struct(
     topic=TEXT, partition=INT, start=LONG, end=LONG, is_due=BOOL, disaster_ms=LONG,
     task_starts_ms=ArrayType(LONG), is_exactly_once=BOOL, reads_committed=BOOL,
-    forgets_checkpoints=BOOL,
 )  # fmt: skip
 _DUE_SCHEMA = struct(topic=TEXT, partition=INT, group=TEXT, upstream=LONG, since_ms=LONG)
-_FORGETFUL = (3, 4, 1), (3, 7, 1)
-"""The releases from the first to before the second keep their checkpoints only in memory."""
 
 Mirrors = Sequence[tuple[JobRun, MirrorRecord]]
 
@@ -99,7 +95,7 @@ def _partitions(spark: SparkSession, mirrors: Mirrors) -> DataFrame:
         (
             member.named(each.topic), each.partition, each.start, each.end, each.is_due,
             own.read.disaster_ms, list(own.read.task_starts_ms), own.spec.is_exactly_once,
-            own.spec.reads_committed, _FORGETFUL[0] <= numbers(own.spec.release) < _FORGETFUL[1],
+            own.spec.reads_committed,
         )
         for member, own in mirrors
         if own.read

@@ -97,11 +97,7 @@ def backward_checkpoints(offsets: DataFrame, partitions: DataFrame) -> DataFrame
     has_restarted = F.exists(
         "task_starts_ms", lambda ms: ms.between(before["timestamp_ms"], F.col("timestamp_ms"))
     )
-    kind = (
-        F.when(~has_restarted, "backward")
-        .when(F.col("forgets_checkpoints"), "forgotten")
-        .otherwise("backward-at-start")
-    )
+    kind = F.when(has_restarted, "backward-at-start").otherwise("backward")
     return (
         offsets.where("kind = 'checkpoint'")
         .withColumn(
