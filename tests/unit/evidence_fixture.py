@@ -22,6 +22,7 @@ from verifiers.facts.timeline.partition_states import Timeline
 from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.folder import RunInput
 from verifiers.run_folder.group import read_group
+from verifiers.run_folder.mirror import read_mirror
 from verifiers.run_folder.sealed import SealedHistory
 from verifiers.verdict.adequacy.counts import Counted, ReadCount, RecordOutcomes
 from verifiers.verdict.adequacy.evidence import RunEvidence
@@ -188,6 +189,7 @@ class Given:
             origin_ns=0,
             group=read_group(info_of(self.meta).group, [], 0),
             app=self.app,
+            mirror=read_mirror(self.path, info_of(self.meta).mirror),
         )
         events.run = run
         timeline = replace(

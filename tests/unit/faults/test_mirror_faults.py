@@ -8,18 +8,20 @@ from faults import mirror_kill
 from faults.mirror_kill import MirrorKill
 from faults.mirror_target import MirrorTarget
 from harness.core.cluster import Lease
-from harness.core.errors import NotInjected
+from harness.core.errors import NotInjected, WaitTimeout
 from harness.core.mirror import MIRROR
-from harness.run.app.command_runtime import CommandRuntime
+from harness.core.wait import wait_until
+from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.instances import InstanceSet
 from tests.unit.fake_cluster import FakeCluster
 
 
 @pytest.fixture
 def instances(tmp_path):
-    runtime = CommandRuntime("exec sleep 600", {"APP_STATE_ROOT": str(tmp_path)}, tmp_path)
+    runtime = CommandRuntime("echo up; exec sleep 600", {"APP_STATE_ROOT": str(tmp_path)}, tmp_path)
     started = InstanceSet(runtime, lambda _: None, print)
     started.start(0)
+    wait_until(log_file(tmp_path, 0).read_text, timeout_s=60, what="its first line")
     started.watcher.start()
     yield started
     started.close(kills=True)
@@ -48,12 +50,12 @@ def test_a_signal_without_effect_is_not_confirmed(instances, monkeypatch):
 
 
 @pytest.mark.usefixtures("instant_time")
-@pytest.mark.parametrize("has_effect", [True, False])
-def test_a_fault_on_the_target_has_the_evidence_of_its_broker(has_effect):
-    target = FakeCluster(ignores_damage=not has_effect)
-    cluster = source(view_of={"target": target}.get)
+def test_a_fault_on_the_target_needs_the_evidence_of_its_broker():
+    target, unmoved = FakeCluster(), FakeCluster(ignores_damage=True)
 
-    assert MirrorTarget().inject(cluster, ()).observed == has_effect
+    assert MirrorTarget().inject(source(view_of={"target": target}.get), ()).observed
+    with pytest.raises(WaitTimeout, match="to exit"):
+        MirrorTarget().inject(source(view_of={"target": unmoved}.get), ())
 
 
 def test_a_run_without_a_mirror_cannot_inject_them():

@@ -55,7 +55,7 @@ def test_no_address_or_login_of_the_file_is_used(scenario):
     used, changed = properties(scenario(FLOW + "\n".join(lines)))
 
     assert "private" not in used.values()
-    assert set(changed) == set(private)
+    assert set(changed) == {*private, "clusters"}
     assert kept.items() <= used.items()
     assert (used["a.bootstrap.servers"], used["a->b.topics"]) == ("one:1", r"x\.y")
 

@@ -23,7 +23,7 @@ from harness.configuration.configure import configure
 from harness.core.settings.record import settings
 from harness.core.workload import WORKLOADS, transactional_ids_of
 
-SEARCHED = [name for name in WORKLOADS if name not in ("app", "none")]
+SEARCHED = [name for name in WORKLOADS if name not in ("app", "mirror", "none")]
 LISTS = ("config", "topic_config", "consumer_config")
 
 

@@ -257,5 +257,5 @@ def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless()
 
     assert unasked - {*_OF_FAULTS} == {
         "agent_namespace", "api", "build", "chain", "kafka", "name", "only", "point", "service",
-        "topic", "until", "value", "without", "workload_name",
+        "topic", "until", "value", "without", "workload_name", "mirror_maker",
     }  # fmt: skip

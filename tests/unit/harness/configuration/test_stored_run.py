@@ -31,6 +31,7 @@ SEED = 5
 APP = {"app": "cat", "app_input": "in", "app_output": "out"}
 COMPOSE = "services: {worker: {image: worker, depends_on: [db]}, db: {image: postgres}}"
 SERVICE = {**APP, "app": None, "app_service": "worker", "compose": "compose.yaml", "brokers": 3}
+MIRROR = {"mirror_maker": "4.4.0"}
 NEEDS = {
     "own_command": {"faults": "own_command(true, true, true)"},
     "endpoint_error": {**APP, "app_endpoint": "localhost:8080"},
@@ -56,7 +57,7 @@ def steps_in(text):
 @pytest.mark.parametrize("name", [name for name in FAULTS if FAULTS.is_built_in(FAULTS[name])])
 def test_every_fault_is_repeated_with_its_steps(name, invoke, tmp_path, monkeypatch):
     (tmp_path / "compose.yaml").write_text(COMPOSE)
-    of_family = {"app": APP, "service": SERVICE}.get(name.partition("_")[0], {})
+    of_family = {"app": APP, "service": SERVICE, "mirror": MIRROR}.get(name.partition("_")[0], {})
     if FAULTS[name].__module__.startswith("faults.pods."):
         of_family = discovered(monkeypatch, has_operator=True)
     scenario = scenario_of({"faults": name, "duration": "2m", **of_family, **NEEDS.get(name, {})})

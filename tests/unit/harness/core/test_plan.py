@@ -51,7 +51,8 @@ from tests.scenarios import configured
 from harness.core.scenario import SCENARIOS
 from harness.run.nemesis import plan_json
 app = dict(workload={"app": "./a", "app_input": "in", "app_output": "out"})
-asked = [(name, app if name in ("app", "checklist") else dict()) for name in SCENARIOS]
+needs = dict(app=app, checklist=app, mirror=dict(workload={"mirror_maker": "4.4.0"}))
+asked = [(name, needs.get(name, {})) for name in SCENARIOS]
 for name, overrides in [*asked, ("mixed", dict(workload_name="consumer_group"))]:
     scenario = configured(name, **overrides)
     sys.stdout.write(plan_json(scenario, 7))

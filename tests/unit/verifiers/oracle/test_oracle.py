@@ -165,7 +165,8 @@ def test_a_setting_permits_nothing_that_needs_a_fault_without_an_event():
     assert {by for _, by in permits} == {
         "", "transactions", "read_uncommitted", "subscribing in a group", "abort_transaction",
         "at-least-once processing", "transaction.timeout.ms", "being outside the ISR",
-        "a late request", "acks=1", "--app-liveness", "a returned error",
+        "a late request", "acks=1", "--app-liveness", "a returned error", "the stage's guarantee",
+        "MirrorMaker's default mode",
     }  # fmt: skip
     assert [anomaly for anomaly, by in permits if by == "acks=1"] == ["lost-write"]
 

@@ -32,6 +32,7 @@ def record_with(anomaly, kinds, fault_ids, fault="partition"):
     )  # fmt: skip
     hangs = [AppHang(time_ns=1, still_s=90)] * kinds.get("hung", 0)
     app = SimpleNamespace(spec=SPEC, profile=PROFILE, cases=(), hangs=hangs)
+    app.of_stage = lambda _: app
     return SimpleNamespace(app=app, report=report, command="", ruled=lambda _: [(anomaly, finding)])
 
 

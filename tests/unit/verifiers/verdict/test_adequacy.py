@@ -1,5 +1,6 @@
 """Rules of adequacy: complete evidence keeps every rule, and each gap breaks the one that asks."""
 
+import json
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -44,6 +45,24 @@ def with_app(arrived=100, **changes):
 
 
 FAILED_CONTROL = AppBaseline(time_ns=2, from_ns=1, until_ns=2, rule=(), failure="app-missing")
+
+
+def with_mirror(events=("checkpoint-due", "read"), **figures):
+    fields = {
+        "checkpoint-due": {"since_ms": 1, "group": "g", "topic": "t", "partition": 0, "offset": 0},
+        "read": {"disaster_ms": 1, "task_starts_ms": [], "partitions": []},
+    }
+
+    def change(given):
+        given.meta["mirror"] = {"release": "4.4.0"}
+        counts = dict.fromkeys(("copied", "syncs", "checkpoints", "synced_offsets"), 100)
+        given.figures["mirror"] = counts | figures
+        lines = (json.dumps({"event": each, "time_ns": 1, **fields[each]}) for each in events)
+        (given.path / "mirror.jsonl").write_text("".join(f"{line}\n" for line in lines))
+
+    return change
+
+
 BROKEN: dict[str, list[tuple[str, Change, str]]] = {
     "app-processing": [
         ("too few outputs", with_app(arrived=99), "Only 99 inputs reached 'invoices'"),
@@ -345,6 +364,14 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
             ("mixed", "the protocols were not mixed"),
         )
     ],
+    "mirror-exercised": [
+        ("no failover", with_mirror(events=["checkpoint-due"]), "The failover was not completed"),
+        ("no baseline", with_mirror(events=["read"]), "the baseline was not completed"),
+        ("few copies", with_mirror(copied=99), "only 99 records were copied"),
+        ("no sync", with_mirror(syncs=0), "no offset sync was found"),
+        ("no checkpoint", with_mirror(checkpoints=0), "no checkpoint was found"),
+        ("no group sync", with_mirror(synced_offsets=0), "no offset was synced to a group"),
+    ],
     "flush-exercised": [
         (
             "no flush",
@@ -405,6 +432,7 @@ def test_complete_evidence_breaks_no_rule(given: Given) -> None:
         "invariants-checked": RuleState.NOT_APPLICABLE,
         "losses-explained": RuleState.NOT_APPLICABLE,
         "membership-exercised": RuleState.NOT_APPLICABLE,
+        "mirror-exercised": RuleState.NOT_APPLICABLE,
         "share-redelivered": RuleState.NOT_APPLICABLE,
         "records-removed": RuleState.NOT_APPLICABLE,
         "time-left-to-check": RuleState.NOT_APPLICABLE,
