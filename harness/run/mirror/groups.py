@@ -4,20 +4,21 @@ import logging
 import time
 from bisect import bisect
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, closing, suppress
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.core.errors import ClusterBroken
+from harness.core.wait import wait_until
 
 log = logging.getLogger(__name__)
 
 Place = tuple[str, int]
 
 AHEAD, CURRENT, LAGGING, IDLE = GROUPS = "ahead", "current", "lagging", "idle"
-_CURRENT_S = 2.0
+_CURRENT_S, _JOIN_S = 2.0, 120.0
 
 
 class Groups:
@@ -27,12 +28,21 @@ class Groups:
         self._source, self._busy = source, busy
         self._delays_s = {AHEAD: 0.0, CURRENT: _CURRENT_S, LAGGING: lag_s}
         config = {**CLIENT_CONFIG, **source.access.config(), "session.timeout.ms": 6000}
-        self._consumers = {
-            group: Consumer({**config, "group.id": group, "enable.auto.commit": False}, logger=log)
-            for group in GROUPS
-        }
+        self._config = config | {"enable.auto.commit": False}
+        self._consumers = {group: self._consumer(group) for group in GROUPS}
         self._ends: list[tuple[float, dict[Place, int]]] = []
         self._offsets: dict[str, dict[Place, int]] = {group: {} for group in GROUPS}
+
+    def join_once(self) -> None:
+        """Old releases of MirrorMaker ignore a group that never had a member."""
+        with ExitStack() as scope:
+            members = [scope.enter_context(closing(self._consumer(group))) for group in GROUPS]
+            for member in members:
+                member.subscribe(list(self._busy))
+            wait_until(
+                lambda: all([each.poll(0) or each.assignment() for each in members]),
+                timeout_s=_JOIN_S, what="the groups of the source to form",
+            )  # fmt: skip
 
     def follow(self) -> None:
         """Call this about twice a second."""
@@ -62,3 +72,6 @@ class Groups:
     def close(self) -> None:
         for consumer in self._consumers.values():
             consumer.close()
+
+    def _consumer(self, group: str) -> Consumer:
+        return Consumer({**self._config, "group.id": group}, logger=log)

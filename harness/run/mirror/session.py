@@ -82,6 +82,7 @@ class MirrorSession:
     def start(self) -> None:
         """Raise UsageError if MirrorMaker does not begin to work."""
         self.writer.write_early()
+        self.groups.join_once()
         # A group that appears later would restart the task, which may then forget earlier syncs.
         self.groups.commit(IDLE, {(QUIET, FEW): 0})
         self.groups.follow()
