@@ -27,7 +27,8 @@ def mirror() -> Scenario:
         broker_config=short_limits,
         schedule=Mix(
             faults=(
-                MirrorKill(), MirrorCut(), MirrorCut(side="source"), MirrorTarget(), BrokerKill(),
+                MirrorKill(slow_link=True), MirrorCut(), MirrorCut(side="source"), MirrorTarget(),
+                BrokerKill(),
             ),
             targets=(LeaderOf("orders", 0), RandomBroker()),
             hold_s=(3.5, 5.5),

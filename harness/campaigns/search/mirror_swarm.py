@@ -11,7 +11,7 @@ from harness.core.fault import Fault
 from harness.core.support.rotation import cycled
 
 MIRROR_FAMILIES: tuple[tuple[Fault, ...], ...] = (
-    (MirrorKill(), MirrorKill(), MirrorKill(how="stop"), MirrorKill(how="pause")),
+    (MirrorKill(), MirrorKill(slow_link=True), MirrorKill(how="stop"), MirrorKill(how="pause")),
     (MirrorCut(), MirrorCut(side="source"), MirrorTarget(), MirrorTarget(how="pause")),
 )
 
