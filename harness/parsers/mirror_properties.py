@@ -22,6 +22,10 @@ _KEPT = "dedicated.mode.enable.internal.rest"
 _INTERVALS_S = {
     "emit.checkpoints": 1, "sync.group.offsets": 1, "refresh.topics": 2, "refresh.groups": 2,
 }  # fmt: skip
+_WITHOUT_FILE = {
+    "sync.group.offsets.enabled": "true", "primary.consumer.max.partition.fetch.bytes": "8192",
+}  # fmt: skip
+"""The offset syncs of a short run then take several fetches, like those of a long one."""
 _DELAY = "scheduled.rebalance.max.delay.ms"
 _WORKER = {
     "offset.flush.interval.ms": "5000", "offset.storage.partitions": "1",
@@ -93,7 +97,7 @@ def run_properties(
 
     `bootstrap` is by alias.
     """
-    given = read_properties(spec.config) or {"sync.group.offsets.enabled": "true"}
+    given = read_properties(spec.config) or _WITHOUT_FILE
     flow, back = f"{spec.source}->{spec.target}", f"{spec.target}->{spec.source}"
     copies = str(min(3, spec.brokers, source_brokers))
     kept = {key: text for key, text in given.items() if key == _KEPT or not _REPLACED.search(key)}

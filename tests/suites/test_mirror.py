@@ -11,7 +11,7 @@ from verifiers.self_test.runner import self_test
 
 pytestmark = pytest.mark.docker
 
-SHORT = "--brokers 1 --faults mirror_cut --duration 15s"
+SHORT = "--brokers 1 --replication-factor 1 --min-isr 1 --faults mirror_cut --duration 12s"
 
 
 def run(store, release, flags):
