@@ -79,6 +79,11 @@ def described(spec: MirrorSpec) -> MirrorSpec:
             f"--mirror-config {spec.config} turns off offset syncs or checkpoints, so no group "
             "could fail over. Turn them on."
         )
+    if any(given[key] for key in given if key.rpartition(".")[2] == "transforms"):
+        raise UsageError(
+            f"--mirror-config {spec.config} has transforms, but the run compares each copy with "
+            "its record. Leave them out."
+        )
     is_exactly_once = value("exactly.once.source.support", f"{target}.") == "enabled"
     if is_exactly_once and release < FIRST_EXACTLY_ONCE:
         raise UsageError(f"MirrorMaker {spec.release} has no exactly-once mode: it came with 3.5.")

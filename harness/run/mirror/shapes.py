@@ -15,14 +15,15 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken
+from harness.core.mirror import COMPACTED, QUIET, TRANSACTIONS
 from harness.run.mirror.formats import now_ms
 
 log = logging.getLogger(__name__)
 
-QUIET, TRANSACTIONS, COMPACTED = "quiet", "transactions", "compacted"
 FEW, MANY, DELETED = 0, 1, 2
 """The partitions of QUIET that always have a few records, several syncs, and a deleted start."""
 
+_INHERITED = "min.insync.replicas", "retention.ms", "retention.bytes"
 _WRITE_S = 30.0
 _OLD_MS = 30 * 86_400_000
 """Older than the brokers' default retention."""
@@ -123,7 +124,7 @@ class ShapeWriter:
         return producer
 
     def _create(self, name: str, partitions: int, policy: str = "delete") -> None:
-        own = {key: value for key, value in self._like.config if key == "min.insync.replicas"}
+        own = {key: value for key, value in self._like.config if key in _INHERITED}
         self._source.create_topic(
             TopicSpec(
                 name=name, partitions=partitions, replication_factor=self._like.replication_factor,
