@@ -7,7 +7,7 @@ from typing import ClassVar
 from harness.core.builds.upgrade_paths import is_release
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
-from harness.core.mirror import ADDED_TOPICS, FIRST_MIRROR, MIRROR_WORKLOAD, MirrorSpec
+from harness.core.mirror import FIRST_MIRROR, MIRROR_WORKLOAD, MirrorSpec
 from harness.core.settings.declaration import setting
 from harness.core.settings.samples import Sample
 from harness.core.version import numbers
@@ -53,8 +53,6 @@ class Mirrored(Load):
     def __post_init__(self) -> None:
         self.reject_beyond(mirror_brokers=(1, 5))
         self._load()
-        if self.topic in ADDED_TOPICS:
-            raise UsageError(f"A run with a mirror has a topic {self.topic}: give another --topic.")
         if any(self.topic_settings()[key] != "-1" for key in ("retention.ms", "retention.bytes")):
             raise UsageError("The source of a mirror must lose nothing: leave out its retention.")
         release = self.mirror_maker

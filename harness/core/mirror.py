@@ -11,7 +11,6 @@ MIRROR_WORKLOAD = "mirror"
 MIRROR = "mirror"
 """The key in a fault's `fault_state` that `mirror_of` reads."""
 FIRST_MIRROR, FIRST_GROUP_SYNC, FIRST_EXACTLY_ONCE = (2, 4), (2, 7), (3, 5)
-QUIET, TRANSACTIONS, COMPACTED = ADDED_TOPICS = "quiet", "transactions", "compacted"
 
 Side = Literal["source", "target"]
 

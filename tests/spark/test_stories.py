@@ -32,31 +32,32 @@ from verifiers.verdict.loaded_run import LoadedRun, load_run
 class Judged:
     """The report on a story, and every row that was found in it."""
 
+    path: Path
     report: Report
     rows: Sequence[Row]
 
 
 @dataclass(kw_only=True)
 class SeenFrames:
-    """What the job's frames were.
+    """What the frames of the jobs were.
 
     Attributes:
         columns: the types of each frame's columns.
-        with_rows: the run numbers and frames of checkers' conditions that have rows.
+        with_rows: the runs and frames of checkers' conditions that have rows.
     """
 
     columns: dict[Frame, dict[str, str]] = field(default_factory=dict)
-    with_rows: set[tuple[int, str]] = field(default_factory=set)
+    with_rows: set[tuple[Path, str]] = field(default_factory=set)
 
     def note(self, frames: Frames, members: Sequence[JobRun]) -> None:
-        for frame in all_frames():
-            if all(base.name in frames for base in frame.base_frames):
-                self.columns[frame] = column_types(frames.rows_of(frame).schema)
+        built = {f for f in all_frames() if all(base.name in frames for base in f.base_frames)}
+        for frame in built - self.columns.keys():
+            self.columns[frame] = column_types(frames.rows_of(frame).schema)
         named = {
             each for check in CHECKERS.values() for group in check.conditions for each in group
         }
         marks = []
-        for frame in named & self.columns.keys():
+        for frame in named & built:
             numbers = {
                 "topic": number_column("topic", members),
                 "process": number_by_process(members),
@@ -65,7 +66,10 @@ class SeenFrames:
             marks.append(
                 frames.rows_of(frame).select(run.alias("run"), F.lit(frame.name).alias("frame"))
             )
-        self.with_rows = set(map(tuple, union(marks).distinct().collect()))
+        paths = {member.number: member.run.path for member in members}
+        self.with_rows |= {
+            (paths.get(run), name) for run, name in union(marks).distinct().collect()
+        }
 
 
 @pytest.fixture(scope="module")
@@ -92,7 +96,8 @@ def judged(
     sample = request.getfixturevalue("gate_sample") if is_shared else None
 
     def noting(session: Any, frames: Frames, decisions: Any, *rest: Any) -> Any:
-        if not seen.columns:
+        # A job holds a limited number of runs, and the last may have only those of the sample.
+        if any(member.run.path.parent == folder for member in decisions):
             seen.note(frames, list(decisions))
         return run_checkers(session, frames, decisions, *rest)
 
@@ -128,7 +133,7 @@ def verified(
     for report, (path, story) in zip(reports[: len(paths)], paths.items(), strict=True):
         assert isinstance(report, Report), report
         rows = pq.read_table(path / "anomalies").to_pylist()
-        found[story.title] = Judged(report=report, rows=[plain(row) for row in rows])
+        found[story.title] = Judged(path=path, report=report, rows=[plain(row) for row in rows])
     return found
 
 
@@ -195,10 +200,10 @@ def test_no_skip_condition_holds_in_a_case_with_a_violation(
 ) -> None:
     wrongly_skipped = [
         (title, anomaly, [frame.name for frame in group])
-        for run, (title, outcome) in enumerate(judged.items())
+        for title, outcome in judged.items()
         for anomaly in outcome.report.anomalies
         for group in CHECKERS[anomaly].conditions
-        if not any((run, frame.name) in seen.with_rows for frame in group)
+        if not any((outcome.path, frame.name) in seen.with_rows for frame in group)
     ]
 
     assert wrongly_skipped == []

@@ -107,6 +107,7 @@ def test_a_correct_run_with_a_confirmed_fault_is_valid(judged: Mapping[str, Judg
         "records-removed",
         "share-redelivered",
         "membership-exercised",
+        "mirror-exercised",
         "time-left-to-check",
     )
     assert states == dict.fromkeys(RULES, "held") | dict.fromkeys(unused, "not applicable")

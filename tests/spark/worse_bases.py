@@ -37,6 +37,7 @@ def workload_of(contents):
     run = contents.run
     signs = {
         "app": run.app,
+        "mirror": run.mirror,
         "share_group": run.group and run.group.share,
         "consumer_group": run.group,
         "compacted": compacted_topics(run),

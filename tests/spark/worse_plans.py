@@ -16,6 +16,7 @@ GATE_STORIES = (
     "a record that is kept for an hour is deleted at once, and a clock was a minute ahead",
     "the high watermark may not pass an in-sync follower",
     "replicas with the same log must know the same producers",
+    "a mirror: a hole",
 )
 GATE_INJECTIONS = (
     "lost-write", "torn-transaction", "read-beyond-hw", "corrupt-batch", "unexplained-answer",

@@ -70,6 +70,7 @@ def maven():
     require("javac", "default-jdk-headless")
 
 
+@pytest.mark.nightly
 def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
     cases = "kill-before-produce,kill-after-end-txn,request-failed"
 

@@ -18,6 +18,7 @@ from verifiers.verdict.app_cases import ruled
 pytestmark = pytest.mark.docker
 
 SCENARIO = EXAMPLES / "pipeline" / "scenario.yaml"
+ONE_BROKER = "--brokers 1 --replication-factor 1 --min-isr 1"
 KILLS = "kill-before-first-commit,kill-before-produce,kill-before-commit,kill-with-backlog"
 
 
@@ -30,7 +31,7 @@ def blamed(report):
     in_gate(
         1,
         [
-            ("bookkeeping", "--app-cases kill-with-backlog --app-stage bookkeeping --brokers 1"),
+            ("bookkeeping", f"--app-cases kill-with-backlog --app-stage bookkeeping {ONE_BROKER}"),
             ("billing", f"--app-cases {KILLS}"),
             (None, f"--app-cases {KILLS},frozen,leader-deposed,group-coordinator-killed,burst"),
             (None, "--faults app_kill,app_pause,broker_kill --duration 60s"),
@@ -56,6 +57,7 @@ def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch, bug, flags):
         bug == "bookkeeping",
     )
     assert bug or (billing["repeated"] > 0, bookkeeping["repeated"]) == (True, 0)
+    assert ("Set enable.auto.commit=false" in console_of(done)) == bool(bug)
     assert (f"Caused by the stage {bug}." in console_of(done)) == bool(bug)
 
 

@@ -12,7 +12,7 @@ from harness.cluster.pool import open_cluster, remove
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
-from harness.core.mirror import COMPACTED, QUIET, TRANSACTIONS, MirrorSpec
+from harness.core.mirror import MirrorSpec
 from harness.core.wait import occurs
 from harness.journals.mirror import MIRROR_EVENTS, CheckpointDue, MirrorStuck, TaskFailed
 from harness.run.app.readiness import log_tail
@@ -20,7 +20,16 @@ from harness.run.context import RunContext
 from harness.run.mirror.follower import Follower
 from harness.run.mirror.formats import now_ms
 from harness.run.mirror.groups import AHEAD, CURRENT, IDLE, LAGGING, Groups, Place
-from harness.run.mirror.shapes import DELETED, FEW, MANY, Shapes, ShapeWriter
+from harness.run.mirror.shapes import (
+    COMPACTED,
+    DELETED,
+    FEW,
+    MANY,
+    QUIET,
+    TRANSACTIONS,
+    Shapes,
+    ShapeWriter,
+)
 from harness.run.mirror.worker import Worker
 from harness.run.watcher import Watcher
 

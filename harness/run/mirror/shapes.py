@@ -15,11 +15,11 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import CLIENT_CONFIG
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken
-from harness.core.mirror import COMPACTED, QUIET, TRANSACTIONS
 from harness.run.mirror.formats import now_ms
 
 log = logging.getLogger(__name__)
 
+QUIET, TRANSACTIONS, COMPACTED = "quiet", "transactions", "compacted"
 FEW, MANY, DELETED = 0, 1, 2
 """The partitions of QUIET that always have a few records, several syncs, and a deleted start."""
 

@@ -6,7 +6,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from harness.history.mirror import OFFSETS, OFFSETS_FILE, RECORDS, RECORDS_FILE
-from tests.spark.ops import TOPIC
+from tests.spark.ops import TOPIC, filler
 from tests.spark.run_events import journals, ns
 from tests.spark.story import Story, row
 
@@ -48,7 +48,7 @@ def case(
         "partitions": [{**PLACE, "start": start, "end": len(target), "is_due": is_due}],
     }  # fmt: skip
     return Story(
-        title=f"a mirror: {title}", why="docs/guides/mirror.md", finds=finds,
+        title=f"a mirror: {title}", why="docs/guides/mirror.md", ops=filler(2), finds=finds,
         meta={"mirror": {"release": "4.4.0", **spec}},
         rulings={finds[0]["anomaly"]: ruling} if finds else {},
         files={

@@ -77,7 +77,6 @@ def test_the_delay_of_a_rebalance_is_short_and_only_the_user_turns_it_off(scenar
         (None, {"unclean_election": "on"}, "must lose nothing"),
         (None, {"security": "ssl"}, "in plaintext"),
         (None, {"topic_config": ["retention.ms=5000"]}, "must lose nothing"),
-        (None, {"topic": "quiet"}, "another --topic"),
         (FLOW + "a->b.transforms = mask", {}, "has transforms"),
         ("name = connector", {}, "enables no flow"),
         (FLOW + "emit.checkpoints.enabled = false", {}, "no group could fail over"),
