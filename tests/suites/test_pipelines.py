@@ -57,7 +57,7 @@ def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch, bug, flags):
         bug == "bookkeeping",
     )
     assert bug or (billing["repeated"] > 0, bookkeeping["repeated"]) == (True, 0)
-    assert ("Set enable.auto.commit=false" in console_of(done)) == bool(bug)
+    assert ("usual fix: " in console_of(done)) == bool(bug)
     assert (f"Caused by the stage {bug}." in console_of(done)) == bool(bug)
 
 

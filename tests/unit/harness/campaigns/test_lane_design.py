@@ -16,6 +16,7 @@ from harness.core.clients.adapters import ADAPTERS
 from harness.core.errors import UsageError
 from harness.core.settings.record import settings
 from harness.parsers.client_overrides import KEYS, parse_overrides
+from tests.tiers import in_gate
 from workloads.clients.foreign_pipe import kafka_config
 
 LANES = 90
@@ -35,8 +36,9 @@ def values_of(client, key):
     return {kafka_config(c.settings["config"]).get(key) for c in clients}
 
 
-@pytest.mark.parametrize("adapter", ADAPTERS.values(), ids=ADAPTERS)
-def test_lanes_vary_everything_that_an_adapter_accepts(adapter):
+@pytest.mark.parametrize("name", in_gate(1, sorted(ADAPTERS)))
+def test_lanes_vary_everything_that_an_adapter_accepts(name):
+    adapter = ADAPTERS[name]
     workloads = [scenario.workload for _, scenario in lanes(adapter.name)]
     groups = [each for each in workloads if hasattr(each, "assignor")]
 
