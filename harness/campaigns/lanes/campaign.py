@@ -18,7 +18,6 @@ from faults.broker_kill import BrokerKill
 from faults.operations.burst import Burst
 from faults.partition import Partition
 from faults.scheduling.targets import AllBrokers, RandomBroker
-from harness.campaigns.lanes.cpu_room import CpuRoom
 from harness.campaigns.lanes.design import Design, Designer
 from harness.campaigns.lanes.findings import Finding, Lane, Outcome, findings_of
 from harness.campaigns.lanes.summary import LaneSummary
@@ -45,6 +44,7 @@ from harness.core.errors import HealFailed, KafkaChaosError, NoSpace, UsageError
 from harness.core.scenario import Scenario, Step
 from harness.core.wait import pause, unreported_waits
 from harness.core.workload_hooks import workload_hooks
+from harness.host.cpu_room import CpuRoom
 from harness.journals.run_dir import SCHEMA, RunDir
 from harness.provision.agent_check import require_checks
 from harness.provision.client_packages import ensure_client

@@ -26,6 +26,7 @@ from harness.core.schedule import Checklist
 from harness.core.support.progress import Say
 from harness.core.wait import StopOf, occurs, unreported_waits
 from harness.host.cores import usable_cores
+from harness.host.cpu_room import CpuRoom
 from harness.journals.app import LANES, LanesEnded
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import read_info
@@ -167,8 +168,13 @@ class Lanes(ClusterPool):
     def _count(self, first: Future[None]) -> int:
         if self.spec.lanes != AUTO_LANES:
             return self.spec.lanes
+        (room := CpuRoom()).sample()
         occurs(lambda: self.cores or first.done(), timeout_s=math.inf, what="a baseline")
         if not self.cores:
+            return 1
+        # On a busy machine, the lane has got less CPU time than it needs.
+        if not room.sample():
+            self.context.progress.say("The machine has no CPU time to spare for lanes.")
             return 1
         cores = self.cores[1] + _COMPARER_CORES * bool(self.spec.queries)
         self.context.progress.say(f"A lane uses about {cores:.2f} CPU cores.")

@@ -3,7 +3,7 @@
 import json
 import math
 import threading
-from collections import Counter
+from collections import Counter, namedtuple
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from itertools import chain, count, repeat
@@ -663,3 +663,17 @@ def test_a_program_that_was_stopped_at_its_start_rules_out_no_case():
 
     assert tried("kill-before-produce", **given) == [("not reached",)]
     assert tried("kill-before-produce", once=PLAIN.apis) == [("not applicable",)]
+
+
+@pytest.mark.parametrize(("idle_s", "count"), [(5.0, 3), (1.0, 1)])
+def test_auto_gives_a_busy_machine_no_lanes(monkeypatch, idle_s, count):
+    times = namedtuple("times", "user nice idle")
+    samples = iter([times(0.0, 0.0, 0.0), times(10 - idle_s, 0.0, idle_s)])
+    monkeypatch.setattr("psutil.cpu_times", samples.__next__)
+    monkeypatch.setattr("harness.run.app.lanes.usable_cores", lambda: 2)
+    scenario = scenario_of(FLAGS | {"app_lanes": "auto"})
+    context = SimpleNamespace(progress=SimpleNamespace(say=print))
+    spec = scenario.workload.application
+    lanes = Lanes(scenario=scenario, spec=spec, context=context, run_of=None, cores={1: 0.4})
+
+    assert lanes._count(None) == count
