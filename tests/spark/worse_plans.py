@@ -49,6 +49,7 @@ def gate_plan():
     return [
         *((base, select) for base in (*short, *bases.drawn(0), bases.without_clients())),
         (bases.stored("85ad0a0-invalid"), partial(some, evidence=0, faults=())),
+        (stories["a mirror: a foreign record"], named("no mirror.jsonl")),
         (bases.stored(DUAL_WRITE), named(early_loss)),
         (bases.emptied_table(), named("every fault after the run")),
     ]
