@@ -177,8 +177,7 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         value = json.dumps(value, default=str) if name == STAGES and value else value
         entries = value if isinstance(value, list) else [value]
         if any(re.search(rf"\b{FILL_IN}", str(entry)) for entry in entries):
-            what = "by the value of" if value == FILL_IN else "in"
-            note((name,), f"Replace {FILL_IN} {what} {name}, or remove the line.")
+            _note_unfilled(name, written, note)
         elif all(isinstance(entry, (str, bool, int, float)) for entry in entries):
             key = setting_name(str(name))
             settings[key] = _beside(path.parent, key, value)
@@ -196,6 +195,20 @@ def read_scenario_file(path: Path) -> ScenarioFile:
         path=path, settings=settings, steps=steps, mistakes=tuple(mistakes),
         places={str(place[0]): mark for place, mark in marks.items() if len(place) == 1},
     )  # fmt: skip
+
+
+def _note_unfilled(name: str, written: object, note: Callable[[Place, str], None]) -> None:
+    stages = written if name == STAGES and isinstance(written, dict) else {}
+    places = [
+        (name, str(stage), str(key))
+        for stage, keys in stages.items()
+        if isinstance(keys, dict)
+        for key in keys
+        if FILL_IN in str(keys[key])
+    ]
+    what = "by the value of" if written == FILL_IN else "in"
+    for place in places or [(name,)]:
+        note(place, f"Replace {FILL_IN} {what} {'.'.join(place)}, or remove the line.")
 
 
 def _beside(folder: Path, name: str, value: object) -> object:

@@ -280,6 +280,11 @@ def _advice_for(
     seen = Symptom(
         anomaly="", spec=app.spec, profile=app.profile,
         reads_from_start=record.report.app.get("reads_from_start", False),
+        follows_transactions=any(
+            record.app.of_stage(stage.name).profile.transactional_ids
+            for stage in record.app.spec.stages
+            if set(stage.outputs) & set(app.spec.upstream)
+        ),
     )  # fmt: skip
     advice, hangs = [], _hangs_since(record, case)[: 1 if case else None]
     for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
@@ -318,6 +323,6 @@ def by_state(record: RunRecord) -> list[str]:
     listed = (case for case in ordered if "stage" not in case or case["state"] != "not applicable")
     groups = by_key(listed, lambda case: (state(case), case.get("stage"))).items()
     return [
-        f"{text}{f' on {stage}' if stage else ''}: {', '.join(case['name'] for case in own)}"
+        f"{text}{f', tried on {stage}' if stage else ''}: {', '.join(case['name'] for case in own)}"
         for (text, stage), own in groups
     ]

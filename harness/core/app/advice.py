@@ -36,6 +36,7 @@ class Symptom:
         has_left: in its hang, one instance was out of its group, and the others worked.
         own_stop: they were in progress when the run stopped an instance: "restart" or "heal".
         reads_from_start: the program processed inputs that were sent before it was started.
+        follows_transactions: it is a stage whose input another stage writes in transactions.
     """
 
     anomaly: str
@@ -51,6 +52,7 @@ class Symptom:
     has_left: bool = False
     own_stop: str = ""
     reads_from_start: bool = False
+    follows_transactions: bool = False
 
     @property
     def library(self) -> str:
@@ -215,6 +217,13 @@ _OTHERWISE = (
         anomaly="app-crash", source=_CHECKLIST,
         cause="The program or one of its libraries has a defect, such as a nil pointer.",
         fix="Read the stack in the instance's log. If it ends in a library, upgrade that library.",
+    ),
+    Advice(
+        anomaly="app-duplicate", source=SEMANTICS, by_library=READ_COMMITTED,
+        given=lambda seen: seen.follows_transactions
+        and "read_uncommitted" in seen.profile.isolation,
+        cause="The stage reads the aborted transactions of the stage before it.",
+        fix="Set isolation.level=read_committed.",
     ),
     Advice(
         anomaly="app-duplicate", source=SEMANTICS, remedy="repeats",

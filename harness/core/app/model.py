@@ -3,14 +3,14 @@
 import re
 import threading
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from typing import Literal, Protocol
 from urllib.parse import urlsplit
 
 from harness.core.app import outputs
 from harness.core.app.dependencies import Dependency, Endpoint
-from harness.core.app.outputs import OutputRule, output_text
+from harness.core.app.outputs import OutputRule, infer_rule, names_of, output_text
 from harness.core.app.queries import Queries
 from harness.core.app.stages import Guarantee, Stage
 from harness.core.app.traffic import Membership, ProgramRoutes, Traffic
@@ -201,6 +201,28 @@ class AppSpec:
     def program(self, name: str | None) -> "AppSpec":
         """Return the stage with a name, or else the whole."""
         return next((each for each in self.programs if each.name == name), self)
+
+    def feeding(self, outputs: Collection[str]) -> list[Stage]:
+        """Return the stages through which an input can reach some outputs."""
+        wanted, found = set(outputs), []
+        for stage in reversed(self.stages):
+            if wanted & set(stage.outputs):
+                wanted |= set(stage.inputs)
+                found.append(stage)
+        return found
+
+    def inferred_rule(self, routes: Collection[int]) -> OutputRule | None:
+        """As `infer_rule`, but a stage's unused dead-letter topic excuses no other branch."""
+        rule = infer_rule(routes, self.outputs)
+        if not (rule and self.stages):
+            return rule
+        used = {name for route in routes for name in names_of(route, self.outputs)}
+
+        def on_branch(names: tuple[str, ...]) -> tuple[str, ...]:
+            written = {name for stage in self.feeding(used & set(names)) for name in stage.outputs}
+            return tuple(name for name in names if name in written)
+
+        return tuple(map(on_branch, rule))
 
     def _program_of(self, stage: Stage) -> "AppSpec":
         first, *others = [t for t in stage.inputs if t not in self.side_inputs] or stage.inputs

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
 from harness.core.app.model import STUCK_AFTER_S, AppSpec
-from harness.core.app.outputs import OutputRule, bits_of, infer_rule, output_text
+from harness.core.app.outputs import OutputRule, bits_of, output_text
 from harness.core.errors import UsageError
 from harness.core.wait import occurs, pause
 from harness.journals.app import AppBaseline
@@ -76,7 +76,7 @@ def observe_control(
         what="every required output to get past the baseline",
     ):  # fmt: skip
         _settle(spec, ledger, inputs.values(), stop)
-    rule = spec.stated_rule or infer_rule({each.route for each in inputs.values()}, spec.outputs)
+    rule = spec.stated_rule or spec.inferred_rule({each.route for each in inputs.values()})
     ledger.require(rule or (spec.outputs,))
     is_complete = is_past and not stop.is_set()
     missing = {value: each for value, each in inputs.items() if not ledger.has_arrived(each)}
@@ -119,7 +119,7 @@ def _settle(
         nonlocal rule, changed_s
         if not all(map(ledger.has_arrived, inputs)):
             return False
-        if (latest := infer_rule({each.route for each in inputs}, spec.outputs)) != rule:
+        if (latest := spec.inferred_rule({each.route for each in inputs})) != rule:
             rule, changed_s = latest, time.monotonic()
         if spec.stated_rule or (rule and all(len(names) == 1 for names in rule)):
             return True

@@ -9,8 +9,11 @@ from harness.cli.file_kinds import kind_of_file
 from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.configuration.consent import needing_consent
 from harness.configuration.stored_run import repeated
+from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.case import CASES
 from harness.core.app.model import DUMP, FEED
+from harness.core.app.outputs import bits_of
+from harness.core.app.traffic import AppProfile
 from harness.core.errors import UsageError
 from harness.core.settings.record import settings_of
 from harness.run.app.applicability import is_shared, why_untried
@@ -104,3 +107,41 @@ def test_a_case_that_changes_the_inputs_applies_only_to_the_stage_that_reads_the
 
     assert why_untried(CASES[name], given, pay) is None
     assert why_untried(CASES[name], given, store)[0] == "not applicable"
+
+
+def test_a_dead_letter_topic_excuses_only_its_own_branch():
+    stages = {"pay": PAY, "audit": {"command": "./audit", "input": "orders", "output": "audit"}}
+    spec = scenario_of({"stages": json.dumps(stages)}).workload.application
+
+    rule = spec.inferred_rule({bits_of(["payments", "audit"], spec.outputs)})
+
+    assert {frozenset(names) for names in rule} == {
+        frozenset({"audit"}), frozenset({"payments", "dead"}),
+    }  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("follows", "isolation", "is_named"),
+    [
+        (True, "read_uncommitted", True),
+        (True, "read_committed", False),
+        (False, "read_uncommitted", False),
+    ],
+)
+def test_repeats_after_a_transactional_stage_name_the_isolation_level(follows, isolation, is_named):
+    seen = Symptom(
+        anomaly="app-duplicate", spec=scenario().workload.application.programs[1],
+        profile=AppProfile(isolation=(isolation,)), follows_transactions=follows,
+    )  # fmt: skip
+
+    assert ("read_committed" in " ".join(advice_lines(seen, ()))) == is_named
+
+
+def test_a_placeholder_is_named_with_its_stage(tmp_path):
+    (file := tmp_path / "s.yaml").write_text(
+        "stages:\n  pay:\n    command: ./pay\n    input: FILL_IN\n"
+    )
+
+    (mistake,) = read_scenario_file(file).mistakes
+
+    assert (mistake.line, "stages.pay.input" in mistake.message) == (4, True)

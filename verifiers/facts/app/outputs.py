@@ -9,7 +9,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.app.model import ID_PATTERN
-from harness.core.app.outputs import OutputRule, bits_of, infer_rule, least_rule
+from harness.core.app.outputs import OutputRule, bits_of, least_rule
 from harness.core.support.grouping import by_key
 from verifiers.facts.app.join import each_part
 from verifiers.facts.app.tally import Expected, Start, start_of
@@ -66,7 +66,7 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
     ready = None if spec.queries else app.ready
     routes = {route for own in starts.values() for start in own for route in start.routes}
     # Earlier releases settled for a weaker rule, so theirs is inferred again.
-    settled = baseline.rule if baseline and baseline.from_ns else infer_rule(routes, spec.outputs)
+    settled = baseline.rule if baseline and baseline.from_ns else spec.inferred_rule(routes)
     rule = spec.stated_rule or settled or least_rule(routes, spec.outputs)
     bits = tuple(bits_of(names, spec.outputs) for names in rule)
     exclusive = _alternatives(bits, routes) if spec.guarantee != "at-least-once" else {}

@@ -67,12 +67,8 @@ def path_of(spec: AppSpec, topic: str) -> Path:
 
 
 def feeding(spec: AppSpec, outputs: Sequence[str]) -> int:
-    """Return the stages through which an input can reach some outputs."""
-    wanted, bits = set(outputs), 0
-    for number, stage in reversed(list(enumerate(spec.stages))):
-        if wanted & set(stage.outputs):
-            wanted, bits = wanted | set(stage.inputs), bits | 1 << number
-    return bits
+    """Return `AppSpec.feeding` as a bit set."""
+    return sum(1 << spec.stages.index(stage) for stage in spec.feeding(outputs))
 
 
 def commit_key(spec: AppSpec, stage: int, topic: str, partition: int) -> int:
