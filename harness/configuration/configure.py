@@ -26,7 +26,7 @@ from harness.configuration.fault_requirements import (
 )
 from harness.configuration.field_values import field_values
 from harness.configuration.kubernetes_plan import described_cluster, for_pods
-from harness.configuration.mirror_settings import check_mirror
+from harness.configuration.mirror_settings import check_mirror, without_default_losses
 from harness.configuration.schedule_fit import (
     fit_to_cluster,
     reject_container_only,
@@ -112,7 +112,8 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
     schedule, checklist = scenario.schedule, None
     if isinstance(schedule, Checklist) and isinstance(schedule.rest, Mix):
         checklist, schedule = schedule, schedule.rest
-    schedule = _with_chosen_faults(name, with_app_faults(schedule, workload), settings, workload)
+    schedule = without_default_losses(with_app_faults(schedule, workload), workload)
+    schedule = _with_chosen_faults(name, schedule, settings, workload)
     if cluster.is_ours:
         cluster = _with_broker_config(cluster, scenario, workload, schedule)
     schedule = _within_reach(schedule, cluster, workload, settings)

@@ -1,11 +1,22 @@
 """Checks that the rest of a scenario fits the presence of a mirror."""
 
+from dataclasses import replace
+
 from harness.core.errors import UsageError
 from harness.core.fault import describe, fault_traits
 from harness.core.fault_hooks import fault_hooks
-from harness.core.scenario import Scenario
-from harness.core.schedule import scheduled_faults
+from harness.core.scenario import Scenario, Schedule
+from harness.core.schedule import Mix, scheduled_faults
+from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
+
+
+def without_default_losses(schedule: Schedule, workload: Workload) -> Schedule:
+    """Drop a scenario's own faults that destroy data, if the run has a mirror."""
+    if not (isinstance(schedule, Mix) and workload_hooks(workload).mirror):
+        return schedule
+    kept = (fault for fault in schedule.faults if not fault_traits(fault).destroys_data)
+    return replace(schedule, faults=tuple(kept))
 
 
 def check_mirror(scenario: Scenario) -> None:

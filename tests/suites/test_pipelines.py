@@ -56,7 +56,9 @@ def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch, bug, flags):
         bug == "billing",
         bug == "bookkeeping",
     )
-    assert bug or (billing["repeated"] > 0, bookkeeping["repeated"]) == (True, 0)
+    assert bookkeeping["repeated"] == 0
+    # A kill at a random moment need not repeat anything.
+    assert bug or billing["repeated"] > 0 or "--faults" in flags
     assert ("usual fix: " in console_of(done)) == bool(bug)
     assert (f"Caused by the stage {bug}." in console_of(done)) == bool(bug)
 

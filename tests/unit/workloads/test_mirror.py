@@ -1,12 +1,18 @@
 """The settings of a run with MirrorMaker, and the properties that it gets."""
 
+from itertools import islice
 from pathlib import Path
 
 import pytest
 
+from faults.mirror_kill import MirrorKill
 from harness.campaigns.narrowing.bisect import on_release
+from harness.campaigns.search.campaign import Search
 from harness.core.errors import UsageError
+from harness.core.fault import fault_traits
 from harness.core.mirror import MirrorSpec
+from harness.core.schedule import scheduled_faults
+from harness.core.settings.record import settings
 from harness.parsers.mirror_properties import run_properties
 from tests.scenarios import scenario_of
 
@@ -98,3 +104,13 @@ def test_bisect_changes_the_mirror_and_not_the_clusters(scenario):
     changed = on_release(scenario(), "3.4.0")
 
     assert (changed.workload.mirror.release, changed.cluster) == ("3.4.0", scenario().cluster)
+
+
+def test_a_search_has_faults_on_the_mirror_and_none_that_destroy_data():
+    given = settings(scenario="search", workload_name="mirror", mirror_maker="4.4.0")
+    search = Search(settings=given, kafka="4.4.0", seed=7)
+
+    for cell in islice(search.cells(), 3):
+        faults = list(scheduled_faults(cell.run.scenario.schedule))
+        assert any(isinstance(fault, MirrorKill) for fault in faults)
+        assert not any(fault_traits(fault).destroys_data for fault in faults)
