@@ -199,7 +199,7 @@ def read_scenario_file(path: Path) -> ScenarioFile:
 
 def _note_unfilled(name: str, written: object, note: Callable[[Place, str], None]) -> None:
     stages = written if name == STAGES and isinstance(written, dict) else {}
-    places = [
+    places: list[tuple[str, ...]] = [
         (name, str(stage), str(key))
         for stage, keys in stages.items()
         if isinstance(keys, dict)

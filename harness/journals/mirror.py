@@ -55,15 +55,11 @@ class MirroredPartition:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MirrorRead:
-    """After the failover, both clusters were read into history/mirror.
-
-    The source was lost at `disaster_ms`. The task for checkpoints was started at `task_starts_ms`.
-    """
+    """The source was lost at `disaster_ms`, and both clusters were read into history/mirror."""
 
     event: Literal["read"] = "read"
     time_ns: int
     disaster_ms: int
-    task_starts_ms: tuple[int, ...]
     partitions: tuple[MirroredPartition, ...]
 
 

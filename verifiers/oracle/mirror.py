@@ -60,7 +60,7 @@ MIRROR = (
             source="KIP-382",
         ),
         forbidden("Checkpoints go back only if their group does.", source=_STORE),
-        kinds=("missing", "lagging", "backward", "backward-at-start"),
+        kinds=("missing", "lagging", "backward"),
     ),
     rule_set(
         "mirror-stuck",

@@ -88,7 +88,7 @@ class Failover:
         session.record(
             MirrorRead(
                 time_ns=time.monotonic_ns(), disaster_ms=self._disaster_ms,
-                task_starts_ms=session.worker.task_starts_ms(), partitions=tuple(partitions),
+                partitions=tuple(partitions),
             )
         )  # fmt: skip
 

@@ -106,7 +106,7 @@ class MirrorSession:
     def baseline(self) -> None:
         """Without a fault, write the quiet topics, and let the groups commit in them."""
         shapes, random = self._shapes, self._random
-        starts, passed = self.worker.task_starts_ms(), self.groups.latest(AHEAD)
+        starts, passed = self.worker.task_starts(), self.groups.latest(AHEAD)
         self.writer.write_compacted()
         self._await_copies(COMPACTED, {0: shapes.compacted})
         self.await_checkpoints()
@@ -119,7 +119,7 @@ class MirrorSession:
             self.groups.commit(group, ends | {(COMPACTED, 0): shapes.compacted})
         self.groups.commit(LAGGING, {place: random.randint(0, end) for place, end in ends.items()})
         # A task that starts keeps only the latest sync of a partition.
-        if self.worker.task_starts_ms() == starts:
+        if self.worker.task_starts() == starts:
             many = {(QUIET, MANY): random.randint(1, shapes.ends[MANY] // 2)}
             self.groups.commit(
                 IDLE, many | {p: n for p, n in passed.items() if p[0] == TRANSACTIONS}

@@ -1,10 +1,8 @@
 """The process of MirrorMaker, which runs on this machine and reaches both clusters by gateways."""
 
-import re
 import shlex
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import cast
 
@@ -21,7 +19,7 @@ from harness.provision.mirror_maker import mirror_command
 from harness.run.app.command_runtime import CommandRuntime, log_file
 from harness.run.app.instances import InstanceSet
 
-_TASK_START = re.compile(rb"(?m)^\[([\d :,-]+)\] INFO Creating task MirrorCheckpointConnector")
+_TASK_START = b"Creating task MirrorCheckpointConnector"
 _TASK_FAILURE = b"Task is being killed and will not recover"
 
 
@@ -79,10 +77,6 @@ class Worker:
         """Return whether its log shows one since the latest start."""
         return _TASK_FAILURE in self.log.read_bytes().rpartition(b"Kafka MirrorMaker init")[2]
 
-    def task_starts_ms(self) -> tuple[int, ...]:
-        """A rebalance of its workers restarts the task too."""
-        times = (
-            datetime.strptime(text.decode(), "%Y-%m-%d %H:%M:%S,%f").replace(tzinfo=UTC)
-            for text in _TASK_START.findall(self.log.read_bytes())
-        )
-        return tuple(round(each.timestamp() * 1000) for each in times)
+    def task_starts(self) -> int:
+        """Count those of the task for checkpoints, which a rebalance restarts too."""
+        return self.log.read_bytes().count(_TASK_START)

@@ -33,7 +33,7 @@ def log(side, text):
 
 def case(
     title, source, target, *finds, offsets=(), ruling=FORBIDDEN, lines=(), start=0, is_due=False,
-    task_starts_ms=(), **spec,
+    **spec,
 ):  # fmt: skip
     """`offsets` have a kind, an upstream and a downstream, and are at 10 ms, 20 ms and so on."""
     translations = [
@@ -44,7 +44,7 @@ def case(
         for number, (kind, upstream, downstream) in enumerate(offsets, 1)
     ]  # fmt: skip
     read = {
-        "event": "read", "time_ns": ns(400), "disaster_ms": 1000, "task_starts_ms": task_starts_ms,
+        "event": "read", "time_ns": ns(400), "disaster_ms": 1000,
         "partitions": [{**PLACE, "start": start, "end": len(target), "is_due": is_due}],
     }  # fmt: skip
     return Story(
@@ -124,12 +124,10 @@ def translations():
 
 def checkpoints():
     logs, back = ("abcd", "abcd"), [("checkpoint", 3, 3), ("checkpoint", 3, 1)]
-    for kind, starts in (("backward", [5, 25]), ("backward-at-start", [15])):
-        yield case(
-            f"a checkpoint is {kind}", *logs,
-            found("checkpoint", kind, 3, group="g", previous=3, target_offset=1), offsets=back,
-            task_starts_ms=starts,
-        )  # fmt: skip
+    yield case(
+        "a checkpoint goes back", *logs,
+        found("checkpoint", "backward", 3, group="g", previous=3, target_offset=1), offsets=back,
+    )  # fmt: skip
     yield case("the group went back too", *logs, offsets=[back[0], ("checkpoint", 1, 1)])
     due = {"event": "checkpoint-due", "time_ns": 1, "since_ms": 25, "group": "g", "offset": 1}
     lines, first, late = [due | PLACE], ("sync", 0, 0), ("sync", 3, 3)

@@ -14,10 +14,7 @@ _BACK = "checkpoint went back", "checkpoints went back"
     severity=Severity.PASSED_OVER,
     one="checkpoint is missing or went back",
     many="checkpoints are missing or went back",
-    kind_phrases={
-        **dict.fromkeys(("missing", "lagging"), _NONE),
-        **dict.fromkeys(("backward", "backward-at-start"), _BACK),
-    },
+    kind_phrases={"missing": _NONE, "lagging": _NONE, "backward": _BACK},
 )
 def mirror_checkpoint(mirror_wrong_checkpoints: DataFrame) -> DataFrame:
     """Find a group's offsets that get no checkpoint, and checkpoints below their predecessor.
@@ -28,7 +25,6 @@ def mirror_checkpoint(mirror_wrong_checkpoints: DataFrame) -> DataFrame:
       or before it exists.
     - lagging: the same, for a group that is behind the latest sync.
     - backward: the checkpoint is lower than the one before, although the group's offset is not.
-    - backward-at-start: the same, and the task for checkpoints has started between the two.
 
     Source: KIP-382; the Javadoc of OffsetSyncStore and MirrorCheckpointTask.
     """

@@ -7,7 +7,6 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as F
 from pyspark.sql.pandas.types import from_arrow_schema
-from pyspark.sql.types import ArrayType
 
 from harness.history.mirror import OFFSETS, OFFSETS_FILE, RECORDS, RECORDS_FILE
 from harness.journals.verdict_sections import MirrorSection
@@ -26,7 +25,7 @@ STALLS_SCHEMA = struct(topic=TEXT, kind=TEXT, time_ns=LONG, still_ms=LONG)
 
 _PARTITIONS_SCHEMA = struct(
     topic=TEXT, partition=INT, start=LONG, end=LONG, is_due=BOOL, disaster_ms=LONG,
-    task_starts_ms=ArrayType(LONG), is_exactly_once=BOOL, reads_committed=BOOL,
+    is_exactly_once=BOOL, reads_committed=BOOL,
 )  # fmt: skip
 _DUE_SCHEMA = struct(topic=TEXT, partition=INT, group=TEXT, upstream=LONG, since_ms=LONG)
 
@@ -60,7 +59,7 @@ def mirror(inputs: FeatureInputs) -> FeatureFrames:
     partitions = _partitions(spark, mirrors)
     joined = keep(copies.copies(records, partitions))
     missing = translations.missing_checkpoints(offsets, frame_of(spark, due, _DUE_SCHEMA))
-    backward = translations.backward_checkpoints(offsets, partitions)
+    backward = translations.backward_checkpoints(offsets)
     return FeatureFrames(
         by_name={
             "mirror_copies": joined,
@@ -94,7 +93,7 @@ def _partitions(spark: SparkSession, mirrors: Mirrors) -> DataFrame:
     rows = [
         (
             member.named(each.topic), each.partition, each.start, each.end, each.is_due,
-            own.read.disaster_ms, list(own.read.task_starts_ms), own.spec.is_exactly_once,
+            own.read.disaster_ms, own.spec.is_exactly_once,
             own.spec.reads_committed,
         )
         for member, own in mirrors

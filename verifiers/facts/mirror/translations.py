@@ -90,22 +90,14 @@ def missing_checkpoints(offsets: DataFrame, due: DataFrame) -> DataFrame:
     )
 
 
-def backward_checkpoints(offsets: DataFrame, partitions: DataFrame) -> DataFrame:
+def backward_checkpoints(offsets: DataFrame) -> DataFrame:
     """Return the checkpoints that are below the `previous` one, although the group is not."""
     in_order = Window.partitionBy(*_OF_GROUP).orderBy("timestamp_ms", "downstream")
-    before = F.col("before")
-    has_restarted = F.exists(
-        "task_starts_ms", lambda ms: ms.between(before["timestamp_ms"], F.col("timestamp_ms"))
-    )
-    kind = F.when(has_restarted, "backward-at-start").otherwise("backward")
     return (
         offsets.where("kind = 'checkpoint'")
-        .withColumn(
-            "before", F.lag(F.struct("upstream", "downstream", "timestamp_ms")).over(in_order)
-        )
-        .where(F.col("upstream") >= before["upstream"])
-        .where(F.col("downstream") < before["downstream"])
-        .join(F.broadcast(partitions), PLACE)
-        .withColumn("kind", kind)
-        .select(*_COLUMNS, before["downstream"].alias("previous"))
+        .withColumn("previous", F.lag("downstream").over(in_order))
+        .withColumn("is_forward", F.col("upstream") >= F.lag("upstream").over(in_order))
+        .where("is_forward AND downstream < previous")
+        .withColumn("kind", F.lit("backward"))
+        .select(*_COLUMNS, "previous")
     )

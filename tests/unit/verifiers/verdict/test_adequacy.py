@@ -50,7 +50,7 @@ FAILED_CONTROL = AppBaseline(time_ns=2, from_ns=1, until_ns=2, rule=(), failure=
 def with_mirror(events=("checkpoint-due", "read"), **figures):
     fields = {
         "checkpoint-due": {"since_ms": 1, "group": "g", "topic": "t", "partition": 0, "offset": 0},
-        "read": {"disaster_ms": 1, "task_starts_ms": [], "partitions": []},
+        "read": {"disaster_ms": 1, "partitions": []},
     }
 
     def change(given):
