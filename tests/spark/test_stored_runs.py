@@ -18,8 +18,10 @@ from tests.stored_runs import (
     FINGERPRINTS,
     INVARIANT,
     LOST_ORDERS,
+    MIRROR,
     NAMES,
     OWN_CLOCK,
+    PIPELINE,
     QUERIES,
     unpack,
 )
@@ -125,7 +127,7 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
 
 
 def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tmp_path):
-    names = (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK, DUPLICATE, LOST_ORDERS)
+    names = (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK, DUPLICATE, LOST_ORDERS, PIPELINE, MIRROR)
     folders = [unpack(name, tmp_path) for name in names]
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
 
@@ -140,7 +142,11 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
         ("VALID", {"nonmonotonic-send": 59}),
         ("INVALID", {"duplicate": 2, "nonmonotonic-poll": 2}),
         ("INVALID", {"app-missing": 21}),
+        ("INVALID", {"app-missing": 27}),
+        ("INVALID", {"mirror-checkpoint": 2, "mirror-offset": 38}),
     ]
+    assert verdicts[-2]["app"]["stages"] == stored[-2]["app"]["stages"]
+    assert verdicts[-1]["mirror"] == stored[-1]["mirror"]
     # No event excuses these for a consumer that checks leader epochs, so they have no windows.
     unexcused = {".checked_shares.nonmonotonic-poll", ".checked_shares.poll-skip"}
     for old, new in zip(stored, verdicts, strict=True):
@@ -151,6 +157,8 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
     assert "Case kill-before-produce failed: 11 inputs lost" in console
     assert repeated(RunDir(folders[0]))[0].workload.app_input
     assert repeated(RunDir(folders[2]))[0].workload.app_expect
+    assert len(repeated(RunDir(folders[-2]))[0].workload.application.stages) == 2
+    assert repeated(RunDir(folders[-1]))[0].workload.mirror.release == "3.4.0"
 
 
 def test_verify_refuses_queries_that_would_miss_the_loss_of_a_stored_run(tmp_path):
