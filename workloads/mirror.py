@@ -28,7 +28,7 @@ class Mirrored(Load):
 
     search_samples: ClassVar[tuple[Sample, ...]] = (
         Sample("rate_per_s", (30.0, 300.0), why="offset syncs are rare, or frequent"),
-        Sample("partitions", (1, 3, 12), why="more partitions share the outstanding syncs"),
+        Sample("partitions", (2, 3, 12), why="more partitions share the outstanding syncs"),
         Sample("replication_factor", (3,), why="the source must not lose committed records"),
         Sample("min_isr", (2,), why="the source must not lose committed records"),
         Sample("unclean_election", (), why="the source must not lose committed records"),

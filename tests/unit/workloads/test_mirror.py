@@ -8,9 +8,11 @@ import pytest
 from faults.mirror_kill import MirrorKill
 from harness.campaigns.narrowing.bisect import on_release
 from harness.campaigns.search.campaign import Search
+from harness.campaigns.search.sampled_settings import run_samples
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.mirror import MirrorSpec
+from harness.core.scenario import SCENARIOS
 from harness.core.schedule import scheduled_faults
 from harness.core.settings.record import settings
 from harness.parsers.mirror_properties import run_properties
@@ -114,3 +116,11 @@ def test_a_search_has_faults_on_the_mirror_and_none_that_destroy_data():
         faults = list(scheduled_faults(cell.run.scenario.schedule))
         assert any(isinstance(fault, MirrorKill) for fault in faults)
         assert not any(fault_traits(fault).destroys_data for fault in faults)
+
+
+def test_a_search_aims_only_at_partitions_that_exist():
+    aimed_at = [getattr(each, "partition", 0) for each in SCENARIOS["search"]().schedule.targets]
+
+    (sample,) = (each for each in run_samples("mirror") if each.name == "partitions")
+
+    assert min(sample.values) > max(aimed_at) > 0
