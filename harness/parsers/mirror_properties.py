@@ -74,10 +74,18 @@ def described(spec: MirrorSpec) -> MirrorSpec:
         keys = (f"{prefix}{key}" for prefix in (f"{source}->{target}.", *prefixes, ""))
         return next((given[each].lower() for each in keys if each in given), "")
 
-    if "false" in (value("emit.checkpoints.enabled"), value("emit.offset-syncs.enabled")):
+    is_off = any(
+        value(f"emit.{name}.enabled") == "false" for name in ("checkpoints", "offset-syncs")
+    )
+    if is_off or value("emit.checkpoints.interval.seconds").startswith("-"):
         raise UsageError(
             f"--mirror-config {spec.config} turns off offset syncs or checkpoints, so no group "
             "could fail over. Turn them on."
+        )
+    if value("producer.acks", f"{target}.", f"{source}->{target}.target.") == "0":
+        raise UsageError(
+            f"--mirror-config {spec.config} has acks=0, with which MirrorMaker learns no offset "
+            "of the target, so no group could fail over. Set acks=all."
         )
     if any(given[key] for key in given if key.rpartition(".")[2] == "transforms"):
         raise UsageError(

@@ -54,3 +54,16 @@ def test_the_self_test_finds_each_injection(tmp_path):
     outcome = self_test((tmp_path / "latest").resolve(), only=names)
 
     assert {each.name: each.outcome for each in outcome.injections} == dict.fromkeys(names, "found")
+
+
+@pytest.mark.nightly
+def test_a_target_that_does_not_compact_loses_old_records(tmp_path):
+    (file := tmp_path / "mm2.properties").write_text(
+        "clusters = a, b\na->b.enabled = true\nconfig.properties.exclude = cleanup.policy\n"
+    )
+
+    report = verdict_of(
+        run(tmp_path, "4.4.0", f"{SHORT} --mirror-config {file}"), tmp_path, "mirror-lost"
+    )
+
+    assert list(report.anomalies["mirror-lost"].kinds) == ["deleted"]

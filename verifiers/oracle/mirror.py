@@ -22,9 +22,10 @@ MIRROR = (
         "mirror-altered",
         "A record of the mirror's target is not that of the source, or is out of order.",
         forbidden(
-            "A consumer with read_committed gets no aborted record.",
+            "With isolation.level=read_committed for the source's consumer, which exactly-once "
+            "mode needs too, no aborted record is copied.",
             "aborted",
-            source="Kafka's documentation, Consumer Configs",
+            source=_GEO,
         ),
         forbidden("A copy has the partition, order and content of its record.", source="KIP-382"),
         kinds=("phantom", "changed", "aborted", "reordered"),

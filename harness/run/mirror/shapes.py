@@ -23,7 +23,7 @@ QUIET, TRANSACTIONS, COMPACTED = "quiet", "transactions", "compacted"
 FEW, MANY, DELETED = 0, 1, 2
 """The partitions of QUIET that always have a few records, several syncs, and a deleted start."""
 
-_INHERITED = "min.insync.replicas", "retention.ms", "retention.bytes"
+_RETENTION = "retention.ms", "retention.bytes"
 _WRITE_S = 30.0
 _OLD_MS = 30 * 86_400_000
 """Older than the brokers' default retention."""
@@ -124,7 +124,9 @@ class ShapeWriter:
         return producer
 
     def _create(self, name: str, partitions: int, policy: str = "delete") -> None:
-        own = {key: value for key, value in self._like.config if key in _INHERITED}
+        # Only its cleanup policy may protect the old records of a compacted topic.
+        inherited = "min.insync.replicas", *(_RETENTION if policy == "delete" else ())
+        own = {key: value for key, value in self._like.config if key in inherited}
         self._source.create_topic(
             TopicSpec(
                 name=name, partitions=partitions, replication_factor=self._like.replication_factor,

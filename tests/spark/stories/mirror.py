@@ -82,6 +82,10 @@ def records():
         "it copies an aborted record with read_committed", "aBc", "abc",
         found("altered", "aborted", 1, target_offset=1), reads_committed=True,
     )  # fmt: skip
+    yield case(
+        "it copies an aborted record in exactly-once mode", "aBc", "abc",
+        found("altered", "aborted", 1, target_offset=1), is_exactly_once=True,
+    )  # fmt: skip
     yield case("a foreign record", "ab", "axb", found("altered", "phantom", None, target_offset=1))
     yield case("a changed record", "de", "dé", found("altered", "changed", 1, target_offset=1))
     yield case("an overtaken one", "abc", "acb", found("altered", "reordered", 1, target_offset=2))

@@ -86,6 +86,8 @@ def test_the_delay_of_a_rebalance_is_short_and_only_the_user_turns_it_off(scenar
         (None, {"security": "ssl"}, "in plaintext"),
         (None, {"topic_config": ["retention.ms=5000"]}, "must lose nothing"),
         (FLOW + "a->b.transforms = mask", {}, "has transforms"),
+        (FLOW + "emit.checkpoints.interval.seconds = -1", {}, "no group could fail over"),
+        (FLOW + "b.producer.acks = 0", {}, "Set acks=all"),
         ("name = connector", {}, "enables no flow"),
         (FLOW + "emit.checkpoints.enabled = false", {}, "no group could fail over"),
         (EXAMPLE.read_text(), {"mirror_maker": "3.4.1"}, "no exactly-once mode"),

@@ -20,7 +20,7 @@ def mirror_altered(mirror_copies: DataFrame) -> DataFrame:
 
     - phantom: the same partition of the source has no record with its value.
     - changed: its key, headers or timestamp differ.
-    - aborted: its transaction was aborted, and MirrorMaker reads with `read_committed`.
+    - aborted: its transaction was aborted, with `read_committed` or in exactly-once mode.
     - reordered: its first copy comes after that of a later record.
 
     Source: KIP-382; Kafka's documentation, Geo-Replication.

@@ -58,10 +58,11 @@ def lost(copies: DataFrame) -> DataFrame:
 
 
 def altered(copies: DataFrame) -> DataFrame:
+    forbids_aborted = F.col("reads_committed") | F.col("is_exactly_once")
     kind = (
         F.when(F.col("written") == 0, "phantom")
         .when(F.col("is_changed"), "changed")
-        .when(F.col("reads_committed") & (F.col("committed") == 0), "aborted")
+        .when(forbids_aborted & (F.col("committed") == 0), "aborted")
         .when(F.col("overtaken_by") > F.col("offset"), "reordered")
     )
     return copies.where(F.col("copies") > 0).withColumn("kind", kind).where("kind IS NOT NULL")
