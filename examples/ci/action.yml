@@ -1,7 +1,7 @@
 # `kafka-chaos init --ci github` writes this file to .github/actions/kafka-chaos. Add to a job:
 #
 #     - uses: ./.github/actions/kafka-chaos
-#       with: {wheel: "${{ vars.KAFKA_CHAOS_WHEEL }}", scenario: chaos.yaml}
+#       with: {wheel: "${{ vars.CHAOS_WHEEL }}", scenario: chaos.yaml}
 name: kafka-chaos
 description: Runs a scenario file, and publishes its JUnit file, its report and what repeats the run
 
@@ -46,7 +46,13 @@ runs:
         path: ${{ runner.temp }}/kafka-chaos-cache
         key: kafka-chaos-${{ runner.os }}-${{ runner.arch }}
         restore-keys: kafka-chaos-${{ runner.os }}-${{ runner.arch }}-
-    - run: '"$GITHUB_ACTION_PATH/run-scenario" "$WHEEL" "$SCENARIO"'
+    # Outside the tool cache of a hosted runner, that Python does not find its own library.
+    - id: scenario
+      run: |
+        if ! "$CHAOS_PYTHON" -c '' 2> /dev/null; then
+          export LD_LIBRARY_PATH=${LD_LIBRARY_PATH:+$LD_LIBRARY_PATH:}${CHAOS_PYTHON%/bin/*}/lib
+        fi
+        "$GITHUB_ACTION_PATH/run-scenario" "$WHEEL" "$SCENARIO"
       shell: bash
       env:
         CHAOS_PYTHON: ${{ steps.python.outputs.python-path }}

@@ -2,9 +2,10 @@
 #
 #     include: ci/kafka-chaos/gitlab-ci.yml
 #
-# Set the variable KAFKA_CHAOS_WHEEL to the path or URL of the wheel. The runner must be privileged
-# and share /certs/client, as for any job with dind.
+# Set the variable CHAOS_WHEEL to the path or URL of the wheel. The runner must be privileged and
+# share /certs/client, as for any job with dind. If your `stages` has no `test`, change `stage`.
 kafka-chaos:
+  stage: test
   image: python:3.13-trixie
   services: ["docker:28-dind"]
   variables:
@@ -16,7 +17,7 @@ kafka-chaos:
     - apt-get update -q
     - apt-get install -y -q --no-install-recommends docker-cli docker-compose docker-buildx default-jre-headless
   script:
-    - ci/kafka-chaos/run-scenario "$KAFKA_CHAOS_WHEEL" chaos.yaml
+    - ci/kafka-chaos/run-scenario "$CHAOS_WHEEL" chaos.yaml
   cache:
     key: kafka-chaos
     paths: [.kafka-chaos-cache/]

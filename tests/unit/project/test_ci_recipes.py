@@ -1,8 +1,11 @@
 """The recipes of examples/ci, with stand-ins for Python, Java and the run."""
 
 import os
+import re
+import shlex
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -70,6 +73,8 @@ def job(tmp_path):
         tmp_path / "bin" / "kafka-chaos",
         'mkdir -p "$4/1/app"; ln -s 1 "$4/latest"; cd "$4/1"; echo crashed > app/instance-0.log\n'
         "touch run.json plan.json app/hang-1.stacks\n"
+        "mkdir -p app/sink app/state lanes/2/app/sink\n"
+        "touch app/sink/instance-0.log app/state/own.log lanes/2/app/sink/hang-1.stacks\n"
         'echo "image: kafka-chaos/broker:4.4.0-ab" > compose.yaml\n'
         'echo "again: kafka-chaos run --again $4/1 --app-cases x" > summary.md; exit 1',
     )
@@ -82,14 +87,17 @@ def job(tmp_path):
 def test_both_recipes_publish_this_runs_logs_and_what_repeats_it(job):
     results = job / "kafka-chaos-results"
     program(results / "app" / "instance-7.log", "of an earlier job")
+    program(results / "app" / "source" / "instance-0.log", "of an earlier job")
     gitlab = yaml.safe_load((RECIPES / "gitlab-ci.yml").read_text())["kafka-chaos"]
 
     assert run_job(job)[0] == 1
 
-    published = {str(path.relative_to(results)) for path in results.glob("a*/*")}
+    published = {str(path.relative_to(results)) for path in results.glob("a*/**/*.*")}
     assert published == {
         "app/instance-0.log",
         "app/hang-1.stacks",
+        "app/sink/instance-0.log",
+        "app/lane-2/sink/hang-1.stacks",
         "again/run.json",
         "again/plan.json",
     }
@@ -116,3 +124,80 @@ def test_init_writes_a_recipe_where_its_own_text_expects_it(system, tmp_path, mo
     assert os.access(recipe.with_name("run-scenario"), os.X_OK)
     with pytest.raises(UsageError, match="already exists"):
         write_recipe(system)
+
+
+UNTIL_THE_CLUSTER = """
+import sys
+from harness.campaigns.shared import single_run
+from kafka_chaos.__main__ import main
+single_run.run_and_verify = lambda *_, **__: sys.exit(77)
+main()
+"""
+
+
+@pytest.fixture
+def real_job(job):
+    """A job whose kafka-chaos is real. It exits with 77 where it would start a cluster."""
+    real = shlex.join([sys.executable, "-c", UNTIL_THE_CLUSTER])
+    program(job / "bin" / "kafka-chaos", f'PYTHONPATH={RECIPES.parents[1]} exec {real} "$@"')
+    (job / "chaos.yaml").write_text("duration: 30s\n")
+    return job
+
+
+def asked_for(recipe):
+    """Return the variables that a recipe's comments and the guide ask the user to set."""
+    guide = (RECIPES.parents[1] / "docs" / "guides" / "ci.md").read_text()
+    names = set(re.findall(r"(?:Set the variable `?|vars\.)(\w+)", recipe.read_text() + guide))
+    assert len(names) == 1
+    return dict.fromkeys(names, "kafka_chaos.whl")
+
+
+def test_the_gitlab_job_starts_a_run_with_its_variables(real_job, monkeypatch):
+    monkeypatch.chdir(real_job)
+    recipe = write_recipe("gitlab")
+    gitlab = yaml.safe_load(recipe.read_text())["kafka-chaos"]
+    shutil.copy(real_job / "python", real_job / "bin" / "python3")
+    # GitLab exports all variables of the project. This test has no dind.
+    variables = gitlab["variables"] | asked_for(recipe) | {"DOCKER_HOST": "tcp://127.0.0.1:1"}
+
+    done = subprocess.run(
+        ["/bin/sh", "-ec", "\n".join(gitlab["script"])],
+        env={"PATH": f"{real_job}/bin:/usr/bin:/bin", **variables},
+        check=False,
+    )
+
+    assert done.returncode == 77
+    assert f"`{gitlab['stage']}`" in recipe.read_text().partition("kafka-chaos:")[0]
+
+
+@pytest.mark.parametrize("is_hosted", [True, False])
+def test_the_action_starts_a_run_on_any_runner(is_hosted, real_job, monkeypatch):
+    monkeypatch.chdir(real_job)
+    recipe, tool = write_recipe("github"), real_job / "tool" / "x64"
+    # Only a hosted runner has Python at the path that it was linked for.
+    library_path = "/jobs/lib" if is_hosted else f"/jobs/lib:{tool}/lib"
+    python = program(
+        tool / "bin" / "python",
+        f'[ "$LD_LIBRARY_PATH" = {library_path} ] || exit 127; exec {real_job}/python "$@"',
+    )
+    (wheel,) = asked_for(recipe).values()
+    values = {
+        "steps.python.outputs.python-path": str(python),
+        "runner.temp": str(real_job),
+        "inputs.wheel": wheel,
+        "inputs.scenario": "chaos.yaml",
+    }
+    step = next(step for step in STEPS if step.get("id") == "scenario")
+    variables = {
+        name: re.sub(r"\$\{\{ (\S+) \}\}", lambda match: values[match[1]], text)
+        for name, text in step["env"].items()
+    }
+    variables |= {"GITHUB_ACTION_PATH": str(recipe.parent), "LD_LIBRARY_PATH": "/jobs/lib"}
+
+    done = subprocess.run(
+        [shutil.which("bash"), "-eo", "pipefail", "-c", step["run"]],
+        env={"PATH": f"{real_job}/bin:/usr/bin:/bin", **variables},
+        check=False,
+    )
+
+    assert done.returncode == 77
