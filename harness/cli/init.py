@@ -71,7 +71,8 @@ def init(
     file = file or Path("scenario.yaml" if compose else "night.yaml")
     if not compose and not app_service:
         _write_with_schema(file, TEMPLATE.read_text(encoding="utf-8"), "night", context)
-        console.say(f"Wrote {file}. Edit it, then run `kafka-chaos nightly {file} --budget 8h`.")
+        name = shlex.quote(str(file))
+        console.say(f"Wrote {file}. Edit it, then run `kafka-chaos nightly {name} --budget 8h`.")
         return
     if not compose:
         raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")

@@ -1,5 +1,6 @@
 """The `report` command."""
 
+import shlex
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
@@ -47,7 +48,9 @@ def report(
         return
     run_dir = RunDir.open(path)
     if not (run_dir.path / "verdict.json").is_file():
-        raise UsageError(f"{path} has no verdict yet: run `kafka-chaos verify {path}` first.")
+        raise UsageError(
+            f"{path} has no verdict yet: run `kafka-chaos verify {shlex.quote(str(path))}` first."
+        )
     run_dir.reject_pruned()
     if bug_report:
         console.say(f"bug report: {write_bug_report(run_dir, context)}")

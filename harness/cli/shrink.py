@@ -1,5 +1,6 @@
 """The `shrink` command."""
 
+import shlex
 from typing import Annotated
 
 from harness.cli import console
@@ -51,6 +52,6 @@ def shrink(
     if (smallest := shrunk.smallest) is not None:
         file = folder / "shrunk.yaml"
         write_atomically(file, scenario_text(smallest.scenario, seed))
-        console.say(f"  again: kafka-chaos run {file}")
+        console.say(f"  again: kafka-chaos run {shlex.quote(str(file))}")
     verdict = Verdict.VALID if summary.is_reproduced and not summary.gaps else Verdict.UNKNOWN
     end(session, summary.document(), verdict.exit_code, as_json=as_json)

@@ -5,6 +5,7 @@ different cluster from the one that the user meant.
 """
 
 import os
+import shlex
 import tomllib
 from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
@@ -79,7 +80,7 @@ def scenario_argument(context: typer.Context, value: str | None) -> str | None:
             raise
         raise UsageError(
             f"{error}\n{value} has several values for a setting, as a night file does: if it is "
-            f"one, use `kafka-chaos nightly {value}`."
+            f"one, use `kafka-chaos nightly {shlex.quote(value)}`."
         ) from error
     settings = applicable_settings(context, file.settings, where=f"The scenario file {value}")
     if file.steps is not None:

@@ -22,6 +22,8 @@ from harness.journals.run_info import RunInfo, salvage_info
 _LOG = logging.getLogger(__name__)
 
 CONSENT_FIELDS = ("kube_context", "allow_other_topics")
+CASE_FIELDS = ("app_cases", "app_stage", "app_lanes")
+"""A repetition may change which cases it tries, and where. Reports offer such commands."""
 
 
 def stored_settings(run_dir: RunDir) -> RunSettings:
@@ -45,7 +47,8 @@ def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenari
     """Return the scenario and seed of a stored run, without executing any of its commands.
 
     The scenario has the steps of the run's plan. Of the `given` settings, `app_cases` replaces
-    these, and `skip` adds to the run's. `CONSENT_FIELDS` are never taken from the folder.
+    these, the other `CASE_FIELDS` replace the run's, and `skip` adds to the run's.
+    `CONSENT_FIELDS` are never taken from the folder.
     """
     run, _ = salvage_info(run_dir.meta())
     settings = _settings_in(run, run_dir)
@@ -55,10 +58,10 @@ def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenari
     if settings.has("kubernetes"):
         settings |= given.only(*CONSENT_FIELDS)
     settings = settings.replace(skip=skipped_names(settings.get("skip"), given.get("skip")))
+    settings |= given.only(*CASE_FIELDS)
     if given.has("app_cases"):
         unplanned = settings.without(*SCHEDULE_FIELDS, "steps", "duration_s")
-        cases = given.only("app_cases").replace(scenario=APP_SCENARIO)
-        return build_scenario(unplanned | cases), run.seed
+        return build_scenario(unplanned.replace(scenario=APP_SCENARIO)), run.seed
     return _with_stored_steps(build_scenario(settings), run, run_dir), run.seed
 
 

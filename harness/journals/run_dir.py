@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -169,7 +170,7 @@ class RunDir:
             return ""
         return (
             f"{self.path} was pruned: its verdict and report remain, but its history was deleted. "
-            f"Repeat the run: `kafka-chaos run --again {self.path}`."
+            f"Repeat the run: `kafka-chaos run --again {shlex.quote(str(self.path))}`."
         )
 
     def read_json(self, name: str) -> dict[str, Any]:

@@ -1,5 +1,6 @@
 """The result of a verification: the report of a run, and the file `verdict.json`."""
 
+import shlex
 from abc import ABC, abstractmethod
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
@@ -492,17 +493,15 @@ def read_verdict(run_dir: RunDir) -> Report:
         UsageError: the run has no verdict yet.
         HistoryUnreadable: verdict.json is corrupt.
     """
+    verify = f"`kafka-chaos verify {shlex.quote(str(run_dir.path))}`"
     if not (run_dir.path / VERDICT).is_file():
-        raise UsageError(
-            f"{run_dir.path} has no verdict yet: `kafka-chaos verify {run_dir.path}` gives it one."
-        )
+        raise UsageError(f"{run_dir.path} has no verdict yet: {verify} gives it one.")
     document = run_dir.read_json(VERDICT)
     try:
         return Report.read(document)
     except HistoryUnreadable as error:
         raise HistoryUnreadable(
-            f"{run_dir.path / VERDICT} cannot be read ({error}): `kafka-chaos verify "
-            f"{run_dir.path}` writes it again."
+            f"{run_dir.path / VERDICT} cannot be read ({error}): {verify} writes it again."
         ) from error
 
 

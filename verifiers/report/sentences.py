@@ -1,5 +1,6 @@
 """The sentences that the page, the summaries and the JUnit file share."""
 
+import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -372,7 +373,7 @@ def missing_evidence(record: RunRecord) -> tuple[str, ...]:
     if record.state != "complete":
         lacking.append(f"A run that completes: this one is {record.state}.")
     if not report.checkers:
-        lacking.append(f"A verification: kafka-chaos verify runs/{record.run}")
+        lacking.append(f"A verification: kafka-chaos verify {shlex.quote(str(record.folder))}")
     return tuple(lacking)
 
 

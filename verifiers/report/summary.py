@@ -118,12 +118,17 @@ def _next_steps(record: RunRecord) -> list[str]:
     ]
     if not unmatched:
         return []
-    run = shlex.quote(str(record.folder))
-    shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {run}"]
+    run, cluster = str(record.folder), record.settings["cluster"]
+    # Neither command takes the consent for a cluster on Kubernetes from the run's folder.
+    context = ["--context", str(cluster["kube_context"])] if cluster.get("kube_context") else []
+    allowed = ["--allow-other-topics", "on"] if cluster.get("allow_other_topics") else []
+    to_shrink = shlex.join([run, *context, *allowed])
+    shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {to_shrink}"]
     is_local = not storage.is_uri(LargeFiles.of(record.folder).home)
     # The draft is for Kafka's and the client libraries' trackers.
     is_upstream = not any(map(is_app_anomaly, unmatched))
-    draft = [f"  bug report: kafka-chaos report {run} --bug-report"] if is_upstream else []
+    to_report = shlex.join([run, "--bug-report", *context])
+    draft = [f"  bug report: kafka-chaos report {to_report}"] if is_upstream else []
     return [*shrink, *draft] if is_local else []
 
 

@@ -3,6 +3,7 @@
 Spark tasks read the history and the segments in place (`verifiers.run_folder.large_files`).
 """
 
+import shlex
 from pathlib import Path
 
 from harness.core.errors import EnvironmentBroken, UsageError
@@ -61,7 +62,8 @@ def archive_run(run: RunDir, store: str) -> str:
     run.reject_pruned()
     if not is_sealed(run.path):
         raise UsageError(
-            f"{run.path} is not sealed: `kafka-chaos verify {run.path}` seals it, then archive it."
+            f"{run.path} is not sealed: `kafka-chaos verify {shlex.quote(str(run.path))}` seals "
+            "it, then archive it."
         )
     target = storage.join(store, run.name)
     files = {

@@ -226,7 +226,8 @@ def refusal(status: int, body: bytes) -> ApiError:
     message = body.decode(errors="replace").strip()
     with suppress(ValueError, KeyError, TypeError):
         message = json.loads(message)["message"]
-    hint = " `kafka-chaos doctor --kubernetes` names the missing rights." * (status == FORBIDDEN)
+    doctor = "`kafka-chaos doctor --kubernetes NAMESPACE/NAME --context CONTEXT`"
+    hint = f" {doctor} names the missing rights." * (status == FORBIDDEN)
     return ApiError(f"Kubernetes responded {status}: {message[:400].rstrip('.')}.{hint}", status)
 
 

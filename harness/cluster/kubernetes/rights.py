@@ -94,8 +94,8 @@ def manifest(target: str, agent_namespace: str | None) -> str:
     """Return a ServiceAccount with the rights of `rights`, as YAML."""
     head = (
         f"# The rights of kafka-chaos for {target}. To grant them to a person, add a subject to\n"
-        "# each binding. A rule that only some faults need can be removed: `kafka-chaos doctor\n"
-        "# --kubernetes` then names those faults.\n"
+        "# each binding. A rule that only some faults need can be removed. This command then\n"
+        f"# names those faults:  kafka-chaos doctor --kubernetes {target} --context CONTEXT\n"
     )
     documents = _objects(target, agent_namespace)
     return head + yaml.safe_dump_all(documents, sort_keys=False, default_flow_style=None)

@@ -14,7 +14,7 @@ from harness.core.scenario import Step
 from harness.core.schedule import Checklist
 from harness.core.support.progress import Say
 from harness.core.workload_hooks import workload_hooks
-from harness.run.app.applicability import as_tried, why_untried
+from harness.run.app.applicability import as_tried, is_shared, why_untried
 from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
 from harness.run.app.lanes import Lane, Lanes
@@ -61,12 +61,22 @@ class AppRun(ScenarioRun):
             _CHECKED.add(settings)
 
     def _possible_steps(self, seed: int) -> Sequence[Step]:
-        return [
-            as_tried(step, self.scenario, program)
-            for step in plan(self.scenario, seed)
-            for program in self.spec.programs[: None if step.case else 1]
-            if not (step.case and why_untried(step.case, self.scenario, program))
-        ]
+        return [each for step in plan(self.scenario, seed) for each in self._for_stages(step)]
+
+    def _for_stages(self, step: Step) -> list[Step]:
+        """Return a case's step for each stage that it is tried on, or once if they share it."""
+        if step.case is None:
+            return [step]
+        own, shared, chosen = list[Step](), list[Step](), self.spec.tried_stages
+        for program in self.spec.programs:
+            if why_untried(step.case, self.scenario, program):
+                continue
+            tried = as_tried(step, self.scenario, program)
+            if tried.case and is_shared(tried.case):
+                shared = [tried]
+            elif not chosen or program.name in chosen:
+                own.append(tried)
+        return [*shared, *own]
 
     def prepare(self, context: RunContext) -> None:
         if self.spec.commands:

@@ -1,6 +1,7 @@
 """Pauses the input, and waits until the program has the result that the user's queries expect."""
 
 import math
+import shlex
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -169,8 +170,8 @@ class ResultWatch:
         if problem and not self.app.stop.is_set():
             flags = "--app-where" if spec.queries and spec.queries.where else "--app-expect"
             flags = "--app-tolerance" if self.latest.rounded else flags
-            folder = self.context.run_dir.path
-            hint = f"Try again without a cluster: kafka-chaos verify {folder} {flags} …"
+            run = shlex.quote(str(self.context.run_dir.path))
+            hint = f"Try again without a cluster: kafka-chaos verify {run} {flags} …"
             if self._dumps.format:
                 hint = f"The dump was read as {self._dumps.format}.\n  {hint}"
             raise UsageError(problem if problems else f"{problem}\n  {hint}")
