@@ -32,6 +32,9 @@ class Gateway:
     """One process for a cluster. Clients use the security settings of `access`, with another CA.
 
     A `program` other than the usual one gets `tunnel`, and reaches the brokers through that.
+
+    Attributes:
+        brokers, bootstrap: the addresses behind it.
     """
 
     def __init__(
@@ -41,6 +44,7 @@ class Gateway:
         program: str = "harness.cluster.gateway_server",
         tunnel: object = None,
     ) -> None:
+        self.brokers, self.bootstrap = tuple(brokers.values()), access.bootstrap
         settings = {
             "definitions": str(definitions_file()), "brokers": list(brokers.items()),
             "security": access.security(), "tunnel": tunnel,

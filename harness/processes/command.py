@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
+from pathlib import Path
 from typing import IO
 
 import psutil
@@ -13,41 +14,51 @@ import psutil
 from harness.core.secrets.commands import with_passwords
 from harness.host.environment import users_environment
 from harness.processes import supervisor
+from harness.processes.guarded import GUARD
+from harness.processes.launchers import privileged_in
 
 Stream = int | IO[bytes] | None
 
 _KILL_S = 10.0
+_ROOT = Path(__file__).resolve().parents[2]
 
 
 class ShellCommand:
     """Starts a command with `sh -c`, in its own session so that Ctrl-C reaches only the harness.
 
-    `variables` are added to the environment. `process` is the supervisor, which has the command's
-    streams and exit status.
+    `variables` are added to the environment, and may name the run's guard. Its messages call the
+    command `name`. `process` is the supervisor, which has the command's streams and exit status.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 (those of subprocess.Popen)
         self,
         command: str,
         variables: Mapping[str, str],
         *,
+        name: str = "",
         cwd: str | None = None,
         stdin: Stream = subprocess.DEVNULL,
         stdout: Stream = None,
         stderr: Stream = None,
     ) -> None:
         command = with_passwords(command)
+        guard = "" if privileged_in(command) else variables.get(GUARD, "")
         self._is_own: dict[int, bool] = {}
         watched, held = os.pipe()
         self._held = os.fdopen(held, "wb")
+        arguments = [str(watched), command, os.path.abspath(cwd or "."), guard, name]
         try:
             self.process = subprocess.Popen(  # noqa: S603 (the user's command)
-                [sys.executable, "-P", supervisor.__file__, str(watched), command],
+                [sys.executable, "-m", supervisor.__name__, *arguments],
                 # Buffered lines would be late, or lost when the program is killed.
                 env={"PYTHONUNBUFFERED": "1", **users_environment(), **variables},
-                cwd=cwd, stdin=stdin, stdout=stdout, stderr=stderr, pass_fds=(watched,),
+                cwd=_ROOT,
+                stdin=stdin,
+                stdout=stdout,
+                stderr=stderr,
+                pass_fds=(watched,),
                 start_new_session=True,
-            )  # fmt: skip
+            )
         finally:
             os.close(watched)
 

@@ -1,11 +1,11 @@
-"""The parent of all processes of one shell command: `python supervisor.py DESCRIPTOR COMMAND`.
+"""The parent of all processes of one shell command.
+
+Its arguments are a descriptor, the command, its folder, the guard's socket and the command's name.
 
 It kills them all when the descriptor's pipe is closed, which the kernel does when the process that
 holds its other end dies. It also does when the shell exits, as a service manager would. SIGTERM is
 passed on to all of them, and they may then take their time. The exit status is the shell's, or
 after SIGTERM that of the program which the shell has left behind.
-
-It is started as a script, so it imports nothing of the harness.
 """
 
 import ctypes
@@ -17,6 +17,8 @@ import time
 from contextlib import suppress
 
 import psutil
+
+from harness.processes.guarded import start_guarded
 
 _PR_SET_CHILD_SUBREAPER = 36
 """Orphans become children of this process, so even a daemon stays a descendant (prctl(2))."""
@@ -82,7 +84,7 @@ def _kill_all() -> None:
         pass
 
 
-def main(watched: int, command: str) -> int:
+def main(watched: int, command: str, folder: str, guard: str, name: str) -> int:
     """Run the command, and return its exit status once all of its processes have exited."""
     with suppress(AttributeError):
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
@@ -100,7 +102,12 @@ def main(watched: int, command: str) -> int:
     signal.signal(signal.SIGTERM, stop)
     # Python ignores some signals, and the harness's clients ignore SIGINT.
     defaults = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGINT)
-    shell = os.posix_spawn("/bin/sh", ["sh", "-c", command], os.environ, setsigdef=defaults)
+    os.chdir(folder)
+    shell = start_guarded(
+        lambda: os.posix_spawn("/bin/sh", ["sh", "-c", command], os.environ, setsigdef=defaults),
+        guard,
+        name,
+    )
     threading.Thread(target=kill_when_closed, daemon=True).start()
     code, orphans = 0, []
     with suppress(ChildProcessError):
@@ -120,4 +127,4 @@ def main(watched: int, command: str) -> int:
 
 
 if __name__ == "__main__":
-    os._exit(main(int(sys.argv[1]), sys.argv[2]))
+    os._exit(main(int(sys.argv[1]), *sys.argv[2:]))

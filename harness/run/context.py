@@ -22,9 +22,12 @@ from harness.core.workload import ClientSpec
 from harness.journals.clients import CLIENT_EXITS
 from harness.journals.run_dir import RunDir
 from harness.journals.run_info import PhaseInfo
+from harness.processes.guarded import GUARD
 from harness.run.client_host import by_process
 from harness.run.client_process import ClientProcess, start_together, stop_all
 from harness.run.forks import Forks
+from harness.run.guard.of_client import guard_client
+from harness.run.guard.server import Guard
 from harness.run.neighbours import Neighbours
 
 _STARTING_AT_ONCE = 2 * (os.cpu_count() or 1)
@@ -86,6 +89,7 @@ class RunContext:
         deadline_s: when the run must have ended, on the monotonic clock.
         wait_limit_s: see `Scenario`.
         neighbours, forks: what it shares with the other lanes of a search, if it is one.
+        host_cluster: for a lane of a program, the cluster that its own is a part of.
         restart_broker: called with the id of a broker that exited unexpectedly; returns whether
             it was restarted.
         await_working: called after recovery, before producers are stopped; returns whether the
@@ -121,6 +125,7 @@ class RunContext:
     wait_limit_s: float = math.inf
     neighbours: Neighbours = field(default_factory=Neighbours)
     forks: Forks | None = None
+    host_cluster: KafkaCluster | None = None
     restart_broker: Callable[[int], bool] = lambda _: False
     await_working: Callable[[], bool] = lambda: True
     await_progress: Callable[[], None] = lambda: None
@@ -131,6 +136,7 @@ class RunContext:
     has_read_all: Callable[[], bool] = lambda: False
     after_load: list[Callable[[], None]] = field(default_factory=list)
     at_end: list[Callable[[], None]] = field(default_factory=list)
+    _guard: Guard | None = None
 
     def start_clock(self) -> None:
         """Record the start of the load, the zero of all times in the console and the report."""
@@ -154,6 +160,14 @@ class RunContext:
         self._require_library(started)
         return started
 
+    def _client_guard(self) -> str:
+        """Return the name of the guard, if the tested client is a command of the user's."""
+        if self._guard is None and self.client and self.client.kind == "command":
+            say = self.progress.say
+            self._guard = guard_client(self.client.command, self.cluster, self.give_up, say)
+            self.at_end.append(self._guard.close)
+        return self._guard.variables.get(GUARD, "") if self._guard else ""
+
     def resume_client(self, stopped: ClientProcess, **settings: object) -> ClientProcess:
         """Kill a client that has stopped working, and start one that continues its history."""
         stopped.kill()
@@ -172,8 +186,10 @@ class RunContext:
         # The clients around a user's program gather the evidence about it.
         is_hit = _is_tested(spec) and "app_formats" not in spec.settings
         access = self.cluster.client_access if is_hit else self.cluster.access
+        guard = self._client_guard() if is_hit else ""
         return {
             **spec.settings,
+            **({"guard": guard} if guard else {}),
             "process": spec.process,
             "role": spec.role,
             "run_id": self.run_id,

@@ -71,9 +71,6 @@ class Relay:
     def addresses(self):
         return []
 
-    def peers(self):
-        return ()
-
     def save_stacks(self, *_):
         pass
 

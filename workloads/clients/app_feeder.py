@@ -40,7 +40,12 @@ class Feeder(Feed):
     def _start(self) -> None:
         own, pipe = self._settings, subprocess.PIPE
         self._command = ShellCommand(
-            own.command, with_credentials(own.variables), cwd=own.cwd, stdin=pipe, stdout=pipe
+            own.command,
+            with_credentials(own.variables),
+            name="--app-feed",
+            cwd=own.cwd,
+            stdin=pipe,
+            stdout=pipe,
         )
         process = self._command.process
         assert process.stdin and process.stdout  # noqa: S101, PT018 (follows from PIPE)

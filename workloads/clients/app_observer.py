@@ -259,7 +259,12 @@ class Dump:
         own = self._settings
         with TemporaryFile() as file:
             command = ShellCommand(
-                text, with_credentials(own.variables), cwd=own.cwd, stdout=lines, stderr=file
+                text,
+                with_credentials(own.variables),
+                name="--app-dump",
+                cwd=own.cwd,
+                stdout=lines,
+                stderr=file,
             )
             end_s = time.monotonic() + _DUMP_S
             while command.process.returncode is None and not control.stop.is_set():

@@ -25,6 +25,7 @@ from harness.core.errors import KafkaChaosError
 from harness.core.wait import pause
 from harness.history.recorder import RawRecorder
 from harness.host.niceness import lower_priority
+from harness.processes.guarded import GUARD
 from workloads.clients.settings import ClientSettings, read_settings
 
 S = TypeVar("S", bound=ClientSettings)
@@ -138,6 +139,8 @@ def serve(
     """Run a client in this thread, and return its exit code."""
     try:
         settings = read_settings(kind, json.loads(settings_file.read_text()))
+        if settings.guard:
+            os.environ[GUARD] = settings.guard
         control = Control(settings.interval_s, channel)
         control.listen()
         if library := loaded_library():

@@ -19,6 +19,7 @@ from confluent_kafka import KafkaError, KafkaException
 from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.clients.producer_settings import GUARANTEE_KEYS
 from harness.core.errors import EnvironmentBroken
+from harness.processes.guarded import GUARD, start_guarded
 from harness.processes.stacks import DUMP_S, request_dump
 from harness.security import oauth
 from harness.security.jaas import format_login, format_module
@@ -211,11 +212,12 @@ class Pipe:
         if within is not None:
             self._process = _Attached(within)
         else:
-            self._process = subprocess.Popen(  # noqa: S603 (the command that is under test)
-                command or json.loads(os.environ[CLIENT_COMMAND]),
-                stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE,
-                stderr=log,
+            words = command or json.loads(os.environ[CLIENT_COMMAND])
+            pipe = subprocess.PIPE
+            self._process = start_guarded(
+                lambda: subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=log),  # noqa: S603 (the command that is under test)
+                os.environ.get(GUARD),
+                "--client-cmd",
             )
         _PIPES.add(self)
         # One thread may block in a call while another polls for delivery reports.

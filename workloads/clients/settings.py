@@ -53,6 +53,7 @@ class ClientSettings:
         callback_s: the time that a rebalance callback, or some delivery callbacks, take.
         keys: the fields of `KeySpace`, if the topic is compacted.
         app_formats: the fields of `AppFormats`, if the run has a user's application.
+        guard: the guard that decides the connections of a user's client command.
     """
 
     run_id: str
@@ -69,6 +70,7 @@ class ClientSettings:
     keys: dict[str, int] | None = None
     app_formats: dict[str, Any] | None = None
     resumes: bool = False
+    guard: str = ""
 
     @property
     def formats(self) -> AppFormats:

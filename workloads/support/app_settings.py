@@ -113,7 +113,11 @@ class AppSettings(Load):
         False, "Permit new schemas in a registry outside the run's services."
     )
     app_may_reach: Names = setting(
-        None, "Brokers of another Kafka that the program may connect to.", "HOST:PORT,…"
+        None, "Brokers of another Kafka that the commands may connect to.", "HOST:PORT,…"
+    )
+    app_unguarded: bool = setting(
+        False,
+        "With --bootstrap or --kubernetes, accept commands whose connections cannot be checked.",
     )
     app_may_read: Names = setting(
         None,
@@ -401,6 +405,7 @@ class AppSettings(Load):
             feed_url=self.feed_url,
             endpoint_response=self.app_endpoint_response or "{}",
             may_reach=_addresses(self.app_may_reach),
+            may_be_unguarded=self.app_unguarded,
         )
 
     def _endpoint_address(self, given: str) -> str:

@@ -161,6 +161,12 @@ class ComposeProject:
         running = (each for each in containers if each.status == "running")
         self.routes.publish(port for each in running for port in published_ports(each))
 
+    def published_ports(self, *, of_nodes: bool) -> set[int]:
+        """Return those of the running services; the nodes' only if `of_nodes`."""
+        nodes = () if of_nodes else [node.container for node in self._topology.nodes]
+        services = (each for each in self._containers() if each.name not in nodes)
+        return {port for each in services for port in published_ports(each)}
+
     def require_running(self) -> None:
         """Raise ClusterBroken if the container of a node or of the agent has exited."""
         for name in (*(node.container for node in self._topology.nodes), self._topology.agent):

@@ -3,7 +3,6 @@
 import socket
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from ipaddress import ip_address, ip_network
 
 from docker.models.containers import Container
 
@@ -114,22 +113,6 @@ class ServiceDependency:
 
     def _sockets(self, network: NodeContainer) -> Iterator[tuple[Address, Address]]:
         return _sockets_of(network, self._agent)
-
-
-def outside_peers(network: NodeContainer, agent: Agent) -> set[Address]:
-    """Return where a container has connected to beyond its networks. A gateway is this machine."""
-    joined = network.container.attrs["NetworkSettings"]["Networks"].values()
-    gateways = {each["Gateway"] for each in joined}
-    own = [f"{each['IPAddress']}/{each['IPPrefixLen']}" for each in joined if each["IPAddress"]]
-    subnets = [ip_network(each, strict=False) for each in (*own, "127.0.0.0/8", "0.0.0.0/8")]
-    sockets = list(_sockets_of(network, agent))
-    served = {local[1] for local, peer in sockets if not peer[1]}
-    return {
-        ("localhost" if host in gateways else host, port)
-        for local, (host, port) in sockets
-        if local[1] not in served
-        and (host in gateways or not any(ip_address(host) in each for each in subnets))
-    }
 
 
 def _sockets_of(network: NodeContainer, agent: Agent) -> Iterator[tuple[Address, Address]]:

@@ -73,6 +73,7 @@ class AppSetup:
         feed_url: where the inputs are posted.
         endpoint_response: the body of the recording endpoint's responses.
         may_reach: the other Kafka brokers and registries that the program may connect to.
+        may_be_unguarded: the user accepts commands whose connections cannot be checked.
     """
 
     formats: AppFormats = field(default_factory=AppFormats)
@@ -81,3 +82,4 @@ class AppSetup:
     feed_url: str | None = None
     endpoint_response: str = "{}"
     may_reach: tuple[tuple[str, int], ...] = ()
+    may_be_unguarded: bool = False

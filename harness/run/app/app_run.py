@@ -17,6 +17,7 @@ from harness.core.workload_hooks import workload_hooks
 from harness.run.app.applicability import as_tried, is_shared, why_untried
 from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
+from harness.run.app.guarding import announce_unguarded
 from harness.run.app.lanes import Lane, Lanes
 from harness.run.app.pipeline import Pipeline
 from harness.run.app.startup import STARTING, Startup
@@ -54,8 +55,10 @@ class AppRun(ScenarioRun):
         return ScenarioRun.again(self, run, seed)
 
     def preflight(self, say: Say) -> None:
-        del say
-        if self.spec.queries and (setup := workload_hooks(self.scenario.workload).app_setup_plan):
+        setup = workload_hooks(self.scenario.workload).app_setup_plan
+        if setup and not self.lane:
+            announce_unguarded(self.spec, setup, self.cluster, say)
+        if self.spec.queries and setup:
             if (settings := repr((self.spec, setup.formats))) not in _CHECKED:
                 check_queries(self.spec, setup.formats)
             _CHECKED.add(settings)
@@ -91,6 +94,7 @@ class AppRun(ScenarioRun):
         setup = workload_hooks(scenario.workload).app_setup_plan or AppSetup()
         if lane := self.lane:
             board, ended, context.forks = lane.lanes.board, None, lane.lanes.context.forks
+            context.host_cluster = lane.lanes.context.cluster
         else:
             context.forks = Forks(producers_apart=True)
             context.at_end.append(context.forks.close)
@@ -105,10 +109,7 @@ class AppRun(ScenarioRun):
         clients = scenario.workload.clients(self.contract)
         if lane and not self.spec.queries:
             clients = tuple(client.with_settings(tick_s=_LANE_TICK_S) for client in clients)
-        startup = Startup(
-            path=app, setup=setup, context=context, clients=clients,
-            is_cluster_own=bool(lane and not lane.lanes.context.cluster.spec.is_prefixed),
-        )  # fmt: skip
+        startup = Startup(path=app, setup=setup, context=context, clients=clients)
         used_s = 0.0
         context.start_clock()
         if isinstance(scenario.schedule, Checklist):

@@ -11,13 +11,11 @@ from pathlib import Path
 import psutil
 
 from harness.core.app.model import Signal
-from harness.core.cluster import Address
 from harness.host.niceness import lower_priority
 from harness.processes.command import ShellCommand
 from harness.processes.crashes import OUTPUT_BYTES
 from harness.processes.masked_log import MaskedLog
 from harness.processes.program_stacks import freeze, stacks_of_frozen
-from harness.run.app.connections import Peers
 
 
 def log_file(folder: Path, number: int) -> Path:
@@ -29,13 +27,17 @@ class CommandRuntime:
     """Implements `harness.run.app.instances.Runtime`. `variables` has APP_STATE_ROOT."""
 
     def __init__(
-        self, command: str, variables: Mapping[str, str], folder: Path, niceness: int = 0
+        self,
+        command: str,
+        variables: Mapping[str, str],
+        folder: Path,
+        niceness: int = 0,
+        name: str = "",
     ) -> None:
-        self._niceness = niceness
+        self._niceness, self._name = niceness, name
         self._command, self._variables, self._folder = command, variables, folder
         self._running: dict[int, ShellCommand] = {}
         self._logs: dict[int, MaskedLog] = {}
-        self._peers = Peers()
 
     def start(self, number: int) -> None:
         if earlier := self._running.get(number):
@@ -46,7 +48,11 @@ class CommandRuntime:
         self._logs[number] = MaskedLog(log_file(self._folder, number))
         with self._logs[number].stream as log:
             self._running[number] = ShellCommand(
-                self._command, {**self._variables, **own}, stdout=log, stderr=subprocess.STDOUT
+                self._command,
+                {**self._variables, **own},
+                name=self._name,
+                stdout=log,
+                stderr=subprocess.STDOUT,
             )
         if self._niceness:
             with suppress(OSError):
@@ -76,9 +82,6 @@ class CommandRuntime:
             with suppress(psutil.Error):
                 total_s += sum(psutil.Process(pid).cpu_times()[:4])
         return total_s
-
-    def peers(self) -> set[Address]:
-        return self._peers.of(self.pids())
 
     def addresses(self) -> list[str]:
         return []

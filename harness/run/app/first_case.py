@@ -32,7 +32,6 @@ def start_with_first_case(
     """Start the programs, try that case, run the baseline, and measure the programs."""
     path, first, attempts = startup.path, checklist.first, checklist.attempts
     suspicion = Suspicion(path, time.monotonic_ns())
-    startup.require_gateway()
     skipped: list[Untried | None] = []
     killed: list[tuple[AppSession, Active | None]] = []
     with ExitStack() as stack:

@@ -80,7 +80,7 @@ class Pipeline:
         )  # fmt: skip
         # The requests of --app-setup are not those of a program.
         for program in spec.programs:
-            stage = AppSession(program, self, setup, context, _OVERRUN * duration_s + _OVERRUN_S)
+            stage = AppSession(program, self, context, _OVERRUN * duration_s + _OVERRUN_S)
             self.stages.append(stage)
             self.recovery.stages.append(stage.recovery)
         self.clients.settings |= around.feed_settings(setup.feed_url) if setup.feed_url else {}

@@ -35,7 +35,11 @@ def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunC
     log, text = MaskedLog(file), text.replace("{bootstrap}", context.cluster.bootstrap)
     with log.stream as stream:
         command = ShellCommand(
-            text, with_credentials(variables), stdout=stream, stderr=subprocess.STDOUT
+            text,
+            with_credentials(variables),
+            name="--app-setup",
+            stdout=stream,
+            stderr=subprocess.STDOUT,
         )
     with closing(command):
         has_ended = occurs(

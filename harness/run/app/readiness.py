@@ -72,7 +72,7 @@ def not_connected(others: Iterable[Address], waited_s: float, *, has_exited: boo
         f"stopped.{log_first} It must take their addresses from KAFKA_BOOTSTRAP_SERVERS or "
         "{bootstrap}. If its source has localhost:9092, give --port 9092. If it only starts "
         "slowly, raise --app-ready-within.",
-        *([f"  It connected to {peers}."] if peers else []),
+        *([f"  It tried to connect to {peers}."] if peers else []),
     ]
 
 

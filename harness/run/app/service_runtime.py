@@ -1,16 +1,12 @@
 """Runs the instances of `--app-service` as containers in the cluster's Compose project."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 
 from harness.cluster.docker.app_services import AppServices
 from harness.cluster.docker.compose_files.app_service import instance_service, state_volume
 from harness.cluster.docker.containers import NodeContainer
-from harness.cluster.docker.service_dependency import outside_peers
 from harness.core.app.model import Signal
-from harness.core.cluster import Address
-from harness.core.errors import KafkaChaosError
 from harness.core.secrets.masking import MASKS
 from harness.core.support.input_limits import MAX_RUN_S
 from harness.operations.heal_guard import HealGuard
@@ -62,14 +58,6 @@ class ServiceRuntime:
     def networks(self) -> list[NodeContainer]:
         """Return the gate of each instance or, without gates, the running instances."""
         return [each for each in map(self._services.network_of, self._containers) if each.pid]
-
-    def peers(self) -> set[Address]:
-        """Return where the instances have connected to, outside of the Compose project."""
-        # An instance may exit at any moment.
-        with suppress(KafkaChaosError):
-            agent = self._services.agent
-            return {peer for each in self.networks() for peer in outside_peers(each, agent)}
-        return set()
 
     def is_paused(self, number: int) -> bool:
         return self._containers[number].is_paused()

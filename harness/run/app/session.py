@@ -9,11 +9,9 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import Admin
 from harness.core.app import needs
 from harness.core.app.dependencies import Dependency
-from harness.core.app.formats import AppSetup
 from harness.core.app.model import AppSpec, BadInput, Expiry
 from harness.core.app.traffic import Membership, Traffic
 from harness.core.cluster import Cluster
-from harness.core.errors import UsageError
 from harness.core.wait import pause
 from harness.journals.app import OF_STAGE, AppCommits, AppEvent
 from harness.run.app.command_runtime import CommandRuntime
@@ -22,9 +20,9 @@ from harness.run.app.connections import ConnectionWatch
 from harness.run.app.evictions import Evictions
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.groups import Groups
+from harness.run.app.guarding import name_of
 from harness.run.app.instances import InstanceSet
 from harness.run.app.members import SILENT_S, MemberWatch
-from harness.run.app.outside_peers import OutsidePeers
 from harness.run.app.recovery import Recovery
 from harness.run.app.traffic import TrafficWatch
 from harness.run.context import RunContext
@@ -33,7 +31,6 @@ from harness.run.watcher import Watcher
 if TYPE_CHECKING:
     from harness.run.app.pipeline import Pipeline
 
-_PEERS_S = 0.25
 _REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
 """The other members learn of a new one within the default heartbeat interval."""
 _OBSERVED_NS = 1_000_000_000
@@ -52,7 +49,7 @@ class AppSession:
     """
 
     def __init__(
-        self, spec: AppSpec, path: "Pipeline", setup: AppSetup, context: RunContext, limit_s: float
+        self, spec: AppSpec, path: "Pipeline", context: RunContext, limit_s: float
     ) -> None:
         self.spec, self.path, self._context = spec, path, context
         self.stop, self.can_transact, self.tally = path.stop, path.can_transact, Counter[str]()
@@ -71,16 +68,11 @@ class AppSession:
         self.commits = CommitWatch(access, admin, spec, self.record, self._may_be_own)
         self.instances = InstanceSet(runtime, self.record, self.say)
         self.connections = None
-        if isinstance(runtime, CommandRuntime) and self.entrance:
-            self.connections = ConnectionWatch(runtime.pids, self.entrance)
-        # A connection that bypasses the gateway would escape the faults, and have no prefix.
-        brokers = self.entrance.listeners if self.entrance else admin.addresses
-        own_servers = path.around.own_servers(cluster.bootstrap) if spec.command else []
-        self.outside_peers = OutsidePeers(
-            peers=runtime.peers, brokers=lambda: brokers().values(),
-            permitted=[*own_servers, *setup.may_reach], registry=path.around.read_only_registry,
-            is_prefixed=cluster.spec.is_prefixed,
-        )  # fmt: skip
+        if isinstance(runtime, CommandRuntime) and (entrance := self.entrance):
+            if rules := path.around.rules_of(spec):
+                # Through the entrance of another stage, it would escape its own faults.
+                rules.brokers_of[name_of(spec)] = lambda: entrance.listeners().values()
+            self.connections = ConnectionWatch(name_of(spec), rules, runtime.cpu_s, entrance)
         self.evictions = Evictions(access, self.record)
         self._groups = Groups(spec, access, admin, self.commits, self.traffic)
         self.members = MemberWatch(
@@ -93,11 +85,7 @@ class AppSession:
             rhythm=self.commits.rhythm, members=self.members, clients=path.clients,
             can_judge=self._can_judge, record=self.record, say=self.say, hangs=path.recovery.hangs,
         )  # fmt: skip
-        self.peer_watch = Watcher(
-            "watch of the program's connections", self._check_peers, every_s=_PEERS_S
-        )
         self.watchers = [
-            self.peer_watch,
             self.instances.watcher,
             Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),
         ]
@@ -121,10 +109,7 @@ class AppSession:
 
     def may_be_launcher(self) -> bool:
         """Return whether it is a command none of whose processes has connected to a broker."""
-        if self.connections is None:
-            return False
-        self.connections.sample()
-        return not self.connections.has_connected
+        return self.connections is not None and not self.connections.has_connected
 
     def cpu_s(self) -> float:
         """Return the CPU time of the present processes of a command."""
@@ -217,13 +202,6 @@ class AppSession:
 
     def _may_be_own(self, group: str) -> bool:
         return not self.spec.name or group in self.watch.sample().profile.groups
-
-    def _check_peers(self) -> None:
-        try:
-            self.outside_peers.check()
-        except UsageError as error:
-            self._context.give_up(UsageError(self.named(str(error))))
-            self.instances.close(kills=True)
 
     def _sample_commits(self) -> None:
         self.commits.sample(lambda: self.watch.sample().requests)

@@ -22,7 +22,6 @@ from harness.run.app.control import Control
 from harness.run.app.ending import schedule_ending
 from harness.run.app.pipeline import Pipeline
 from harness.run.app.session import AppSession
-from harness.run.app.trial_start import try_connection
 from harness.run.context import RunContext
 
 STARTING = "the program to start and pass the baseline"
@@ -47,32 +46,21 @@ _AUTO_COMMIT_S = 6.0
 
 @dataclass(slots=True, kw_only=True)
 class Startup:
-    """The steps before the faults. `run` takes them all, and a checklist adds its first case.
-
-    `is_cluster_own` means that it is a lane on a cluster that has nothing of other people.
-    """
+    """The steps before the faults. `run` takes them all, and a checklist adds its first case."""
 
     path: Pipeline
     setup: AppSetup
     context: RunContext
     clients: Sequence[ClientSpec]
-    is_cluster_own: bool = False
     _calm: dict[AppSession, Traffic] = field(default_factory=dict)
 
     def run(self, *, is_hit: bool) -> Control:
-        self.require_gateway()
         self.launch()
         self.begin_inputs()
         control = self.baseline(is_hit=is_hit)
         if not control.sentence:
             self.measure()
         return control
-
-    def require_gateway(self) -> None:
-        """On a cluster with other people's topics, make sure that the program uses the gateway."""
-        if self.context.cluster.spec.is_prefixed and not self.is_cluster_own:
-            for app in self.path.stages:
-                try_connection(app, self.context)
 
     def launch(self) -> None:
         """Start the programs and the clients."""
@@ -88,7 +76,6 @@ class Startup:
         for app in path.stages:
             for number in range(app.spec.instances):
                 app.instances.start(number)
-            app.peer_watch.start()
         path.around.start_followers()
         if self.setup.feed_url and path.around.is_program(self.setup.feed_url) and not spec.links:
             # The program itself confirms each input.
@@ -96,7 +83,7 @@ class Startup:
         if spec.input == FEED:
             self.start_producers()
         path.clients.start_others(self.clients)
-        of_stages = (each for app in path.stages for each in app.watchers if each != app.peer_watch)
+        of_stages = (each for app in path.stages for each in app.watchers)
         for watcher in (*of_stages, *path.watchers):
             watcher.start()
 
@@ -223,7 +210,7 @@ class Startup:
         def is_decided() -> bool:
             context.report_counts()
             if app.connections:
-                app.connections.sample()
+                app.connections.measure_idle_time()
             if time.monotonic() > begin_s + early_s:
                 self.path.throttle.lift()
             exits = app.instances.unexpected_exits
@@ -289,15 +276,7 @@ class Startup:
         probes.reject_redundant_instances(app, app.ledger, profile.groups, is_repeated=is_repeated)
 
     def _ignores_brokers(self, app: AppSession) -> bool:
-        exits = app.instances.unexpected_exits
-        # Only the proxy is sure to see the connections of a process that soon exits.
-        may_have_connected = exits and app.traffic().requests
-        if (
-            app.connections is None
-            or app.commits.groups
-            or app.ledger.outputs
-            or may_have_connected
-        ):
+        if app.connections is None or app.commits.groups or app.ledger.outputs:
             return False
         return app.connections.ignores_brokers(_EARLY_SHARE * app.spec.ready_within_s)
 

@@ -21,12 +21,16 @@ from harness.core.app.queries import Queries
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken, NotInjected, UsageError
 from harness.core.secrets.masking import MASKS
+from harness.processes.launchers import privileged_in
 from harness.provision.routes import LOOPBACK
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.app.endpoint import RecordingEndpoint
+from harness.run.app.guarding import name_of, start_guard
 from harness.run.app.registry_proxy import RegistryProxy
 from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.context import RunContext
+from harness.run.guard.addresses import LOCALHOST, address_in
+from harness.run.guard.rules import ConnectionRules
 from harness.security.client_files import PROPERTIES, with_credentials
 
 _LOG_LINES = 20_000
@@ -39,7 +43,6 @@ class Surroundings:
 
     Attributes:
         variables: the environment of the program and of the setup, feed and dump commands.
-        read_only_registry: the address of an outside registry, which they reach through a proxy.
     """
 
     def __init__(
@@ -52,6 +55,8 @@ class Surroundings:
         self._seen_by: dict[tuple[str, str], ServiceDependency] = {}
         self._runtimes: dict[str | None, ServiceRuntime] = {}
         self._niceness = _LANE_NICENESS * bool(lane)
+        self._guard, self._has_gateway = start_guard(spec, setup, context), bool(cluster.entrance)
+        self._guard.rules.permitted = lambda: [*setup.may_reach, *self._own_servers()]
         # A dump reads the state of its own stage.
         dumped = max(spec.programs, key=lambda each: DUMP in each.outputs)
         (state := folder / "state" / dumped.name).mkdir(exist_ok=True)
@@ -59,6 +64,7 @@ class Surroundings:
             "KAFKA_BOOTSTRAP_SERVERS": cluster.bootstrap,
             "APP_STATE_ROOT": str(state),
             "APP_LANE": str(lane),
+            **self._guard.variables,
         }
         if cluster.entrance:
             self.variables |= cluster.entrance.gateway.variables
@@ -70,13 +76,12 @@ class Surroundings:
         if self._compose:
             context.at_end.append(self._save_logs)
             self._start_services(self._compose)
-        self.read_only_registry: Address | None = None
         self.registry_url = spec.registry and self._registry_url(spec.registry)
         if self.registry_url and not (self.registries or setup.formats.may_register):
             proxy = RegistryProxy(self.registry_url)
             context.at_end.append(proxy.close)
             self.variables["SCHEMA_REGISTRY_URL"] = proxy.url
-            self.read_only_registry = _address_in(self.registry_url)
+            self._guard.rules.registry = address_in(self.registry_url)
         elif self.registry_url and "@" not in self.registry_url:
             # Variables are stored, so they cannot have a password.
             self.variables["SCHEMA_REGISTRY_URL"] = self.registry_url
@@ -93,7 +98,11 @@ class Surroundings:
         own = {"KAFKA_BOOTSTRAP_SERVERS": bootstrap, "APP_STATE_ROOT": str(state)}
         command = (program.command or "").replace("{bootstrap}", bootstrap)
         return CommandRuntime(
-            command, with_credentials(self.variables | own), folder, self._niceness
+            command,
+            with_credentials(self.variables | own),
+            folder,
+            self._niceness,
+            name_of(program),
         )
 
     @property
@@ -101,11 +110,17 @@ class Surroundings:
         """The services at the host of --app-registry; none if it is outside the run."""
         return services_at(self._spec.registry_host or "", self._services)
 
-    def own_servers(self, bootstrap: str) -> list[Address]:
-        """Return those that a command is told of."""
+    def rules_of(self, program: AppSpec) -> ConnectionRules | None:
+        """Return the rules that see a command's connections; None if it is not guarded."""
+        is_guarded = self._guard.variables and not privileged_in(program.command or "")
+        return self._guard.rules if is_guarded else None
+
+    def _own_servers(self) -> list[Address]:
+        """Return those that a command is told of, and the ports that the run's services publish."""
         urls = [text for name, text in self.variables.items() if name.endswith("_URL")]
-        urls += (f"//{each.strip().rpartition('//')[2]}" for each in bootstrap.split(","))
-        return list(map(_address_in, urls))
+        project = self._compose and self._compose.project
+        ports = project.published_ports(of_nodes=not self._has_gateway) if project else ()
+        return [*map(address_in, urls), *((LOCALHOST, port) for port in ports)]
 
     def start_followers(self) -> None:
         """Start the services that depend on the program. Call it once its instances have started.
@@ -131,7 +146,7 @@ class Surroundings:
             networks = self._networks(self._fed)[: len(numbers)]
         else:
             networks = [services.network_of(services.dependency_containers()[names[0]])]
-        _, port = _address_in(url)
+        _, port = address_in(url)
         addresses = [services.address_of(each, port, greeting) for each in networks]
         if not addresses or not all(addresses):
             raise UsageError(f"{url} cannot be reached, because {names[0]} is not running.")
@@ -208,8 +223,3 @@ class Surroundings:
             for name, container in containers.items():
                 log = MASKS.apply_to_bytes(container.log(lines=_LOG_LINES))
                 (self._folder / f"service-{name}.log").write_bytes(log)
-
-
-def _address_in(url: str) -> Address:
-    parts = urlsplit(url)
-    return parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)

@@ -1,15 +1,15 @@
 """Commands that only launch a program, and programs that ignore the run's brokers."""
 
-import os
-import socket
 from types import SimpleNamespace
 
 import pytest
 
 from harness.core.fault import describe
+from harness.processes.connect_filter import Peer
 from harness.processes.launchers import launcher_in
 from harness.run.app import connections
 from harness.run.app.connections import ConnectionWatch
+from harness.run.guard.rules import ConnectionRules
 from tests.scenarios import scenario_of
 
 TOPICS = ("--app-input", "orders", "--app-output", "invoices")
@@ -66,46 +66,33 @@ def test_no_instance_joins_a_single_one_unless_requested(settings, is_scaled):
     assert ("app_scale" in names) == is_scaled
 
 
-@pytest.fixture
-def port():
-    """A loopback port to which this process has a connection."""
-    with (
-        socket.create_server(("127.0.0.1", 0)) as server,
-        socket.create_connection(server.getsockname()),
-    ):
-        yield server.getsockname()[1]
+def watch_of(rules):
+    return ConnectionWatch("The program", rules, lambda: 0.0, entrance=None)
 
 
-def entrance_at(*addresses):
-    return SimpleNamespace(listeners=lambda: dict(enumerate(addresses)))
+def test_only_a_program_that_is_known_to_ignore_the_gateway_is_stopped():
+    rules = ConnectionRules(brokers=lambda: [("localhost", 1)], advice="")
+    watch = watch_of(rules)
 
-
-def sampled(broker_port):
-    watch = ConnectionWatch(lambda: [os.getpid()], entrance_at(("localhost", broker_port)))
-    watch.sample()
-    return watch
-
-
-def test_a_connection_to_a_broker_is_seen(port):
-    assert sampled(port).has_connected
-    assert not sampled(port).ignores_brokers(idle_limit_s=0)
-
-
-def test_a_program_with_other_connections_is_stopped_once_it_has_been_idle(port):
-    watch = sampled(1)
-
-    assert ("localhost", port) in watch.others
+    rules.decide("The program", Peer("tcp", "127.0.0.1", 5432))
+    rules.decide("--app-setup", Peer("tcp", "127.0.0.1", 1))
+    assert watch.others == {("localhost", 5432)}
     assert watch.ignores_brokers(idle_limit_s=0)
     assert not watch.ignores_brokers(idle_limit_s=3600)
+    assert not watch_of(None).ignores_brokers(idle_limit_s=0)
+
+    rules.decide("The program", Peer("tcp", "127.0.0.1", 1))
+    assert watch.has_connected
+    assert not watch.ignores_brokers(idle_limit_s=0)
 
 
 def test_a_long_setup_does_not_count_as_time_in_which_the_program_was_idle(monkeypatch):
     now_s = 0.0
     monkeypatch.setattr(connections, "time", SimpleNamespace(monotonic=lambda: now_s))
-    watch, verdicts = ConnectionWatch(list, entrance_at()), []
+    watch, verdicts = watch_of(ConnectionRules(brokers=tuple, advice="")), []
 
     for now_s in (100.0, 110.0, 131.0):  # noqa: B007 (the clock reads it)
-        watch.sample()
+        watch.measure_idle_time()
         verdicts.append(watch.ignores_brokers(30))
 
     assert verdicts == [False, False, True]

@@ -1,9 +1,6 @@
-"""A program may not write to another Kafka or to an outside schema registry."""
+"""A program may not write to an outside schema registry."""
 
 import json
-import os
-import socket
-import socketserver
 import threading
 from base64 import b64encode
 from contextlib import closing, contextmanager
@@ -12,22 +9,10 @@ from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
-from confluent_kafka import Producer
 
 from harness.core.errors import UsageError
-from harness.run.app.connections import peers_of
-from harness.run.app.outside_peers import OutsidePeers, is_kafka
 from harness.run.app.registry_proxy import RegistryProxy
 from workloads.app import App
-
-
-@pytest.fixture(scope="module")
-def kafka():
-    """The address of a broker of librdkafka's mock cluster, at a port that tells nothing."""
-    owner = Producer({"test.mock.num.brokers": 1, "log_level": 0})
-    (broker,) = owner.list_topics(timeout=10).brokers.values()
-    yield "localhost", broker.port
-    del owner
 
 
 @contextmanager
@@ -36,11 +21,6 @@ def serving(server):
     with server:
         yield "localhost", server.server_address[1]
         server.shutdown()
-
-
-class Echo(socketserver.BaseRequestHandler):
-    def handle(self):
-        self.request.sendall(self.request.recv(1000))
 
 
 class Registry(BaseHTTPRequestHandler):
@@ -65,48 +45,6 @@ def registry():
     server.seen, server.handle_error = [], lambda *_: None
     with serving(server):
         yield server
-
-
-def watch(*peers, brokers=(), **named):
-    return OutsidePeers(peers=lambda: peers, brokers=lambda: brokers, **named)
-
-
-def test_another_kafka_at_any_port_stops_a_program_that_also_uses_the_runs(kafka):
-    own = ("localhost", 9092)
-
-    with pytest.raises(UsageError, match=f"another Kafka.*--app-may-reach localhost:{kafka[1]}"):
-        watch(own, kafka, brokers=[("127.0.0.1", 9092)]).check()
-
-
-def test_a_kafka_that_is_the_runs_or_is_named_does_not_stop_it(kafka):
-    for named in ({"brokers": [kafka]}, {"permitted": [("127.0.0.1", kafka[1])]}):
-        watch(kafka, **named).check()
-    with pytest.raises(UsageError):
-        watch(kafka, permitted=[("127.0.0.1", 1)]).check()
-
-
-def test_other_servers_are_no_kafka(registry):
-    with serving(socketserver.ThreadingTCPServer(("127.0.0.1", 0), Echo)) as echo:
-        assert not is_kafka(echo)
-    assert not is_kafka(registry.server_address)
-
-
-def test_a_direct_connection_to_an_outside_registry_stops_it(registry):
-    peer = "localhost", registry.server_port
-
-    watch(peer).check()
-    with pytest.raises(UsageError, match="SCHEMA_REGISTRY_URL"):
-        watch(peer, registry=registry.server_address).check()
-
-
-def test_the_peers_of_a_process_leave_out_its_own_servers_and_their_clients():
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        port = server.getsockname()[1]
-        with socket.create_connection(("127.0.0.1", port)) as client, server.accept()[0]:
-            both = {("localhost", port), ("localhost", client.getsockname()[1])}
-            assert not both & peers_of([os.getpid()])
-            server.close()
-            assert ("localhost", port) in peers_of([os.getpid()])
 
 
 @pytest.mark.parametrize("text", ["kafka", "kafka:", ":9092", "kafka:99999", "http://kafka:9092"])

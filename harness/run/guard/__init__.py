@@ -1,0 +1,1 @@
+"""Decides each connection of a user's commands before it exists."""
