@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from urllib.parse import urlsplit
+from urllib.parse import quote_plus, urlsplit
 
 from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
@@ -35,6 +35,9 @@ _OAUTH_NAMES = {
 }
 """For each key of librdkafka: Java's key, and the JAAS options of Kafka and of Strimzi."""
 _EXTENSION_OPTION = re.compile(r"(?:extension_|oauth\.sasl\.extension\.)(.*)")
+_LOCAL_ENDPOINT = re.compile(r"(localhost|127\.0\.0\.1)(:\d+)?(/\S*)?")
+"""librdkafka takes a URL without a scheme for HTTP, which is safe only on this machine."""
+_URL_ENCODING = "sasl.oauthbearer.header.urlencode"
 _HOST_NAME_CHECK = "ssl.endpoint.identification.algorithm"
 _VERIFICATION = "enable.ssl.certificate.verification"
 _KEY_NAME = re.compile(r"[a-z][a-z0-9_-]*(\.[\w-]+)+|[a-z_]{1,20}", re.ASCII)
@@ -226,7 +229,7 @@ def _not_one_of(value: str, choices: tuple[str, ...]) -> str:
 def _sasl(file: _File) -> Config:
     key = file.first_set("sasl.mechanism", "sasl.mechanisms") or "sasl.mechanism"
     mechanism = (file.get(key) or "").upper()
-    _reject_host_bound_login(file, mechanism)
+    _reject_unusable_login(file, mechanism)
     if mechanism and mechanism not in _MECHANISMS:
         raise file.error(key, _not_one_of(mechanism, _MECHANISMS))
     if login := _login(file):
@@ -249,22 +252,22 @@ def _sasl(file: _File) -> Config:
     return {"sasl.mechanism": mechanism, "sasl.username": username, "sasl.password": password}
 
 
-def _reject_host_bound_login(file: _File, mechanism: str) -> None:
+def _reject_unusable_login(file: _File, mechanism: str) -> None:
     values = "\n".join(file.values.values())
     is_kerberos_by_default = not mechanism and any("sasl.kerberos." in key for key in file.values)
     if re.search(r"(?i)AWS_MSK_IAM|amazon\.msk\.auth", values):
-        login, proof = "MSK's IAM login", "signature"
-        remedy = "Enable SASL/SCRAM or TLS client certificates, as MSK allows beside IAM"
-    elif mechanism == "GSSAPI" or "Krb5LoginModule" in values or is_kerberos_by_default:
-        login, proof = "Kerberos (GSSAPI)", "ticket"
-        remedy = "Enable a listener with SCRAM, PLAIN, OAUTHBEARER or TLS client certificates"
-    else:
-        return
-    raise UsageError(
-        f"{file.path} uses {login}, which cannot work: its {proof} names the host that the client "
-        f"dialled, and a run's clients connect through a gateway on the loopback. {remedy}, and "
-        "use that listener."
-    )
+        raise UsageError(
+            f"{file.path} uses MSK's IAM login, which the run's own clients cannot sign. On a "
+            "provisioned cluster, enable SASL/SCRAM or TLS client certificates beside IAM, and use "
+            "that listener. MSK Serverless has only IAM, so a run cannot use it."
+        )
+    if mechanism == "GSSAPI" or "Krb5LoginModule" in values or is_kerberos_by_default:
+        raise UsageError(
+            f"{file.path} uses Kerberos (GSSAPI), which cannot work: its ticket names the host "
+            "that the client dialled, and a run's clients connect through a gateway on the "
+            "loopback. Enable a listener with SCRAM, PLAIN, OAUTHBEARER or TLS client "
+            "certificates, and use that listener."
+        )
 
 
 def _login(file: _File) -> Login | None:
@@ -297,6 +300,12 @@ def _oauth(file: _File, options: Config) -> Config:
             "and clientSecret in sasl.jaas.config."
         )
     MASKS.add(oauth.SECRET, config[oauth.SECRET])
+    if _LOCAL_ENDPOINT.fullmatch(config[oauth.ENDPOINT]):
+        config[oauth.ENDPOINT] = f"http://{config[oauth.ENDPOINT]}"
+    if (file.get(_URL_ENCODING) or "").lower() == "true":
+        # librdkafka has no such setting, and sends both as they are.
+        for key in (oauth.CLIENT_ID, oauth.SECRET):
+            config[key] = quote_plus(config[key], safe="*")
     if not _is_web_url(config[oauth.ENDPOINT]):
         raise file.error(oauth.ENDPOINT, "must be an http:// or https:// URL without a password")
     if "oauth.audience" in options:

@@ -86,7 +86,7 @@ def _fetch(url: str, client_id: str, secret: str, scope: str) -> tuple[str, floa
     endpoint = f"The token endpoint at {urlsplit(url).netloc}"
     form = {"grant_type": "client_credentials"} | ({"scope": scope} if scope else {})
     request = Request(url, urlencode(form).encode(), {"Accept": "application/json"})  # noqa: S310 (HTTP or HTTPS)
-    # Like librdkafka and the Java client, this does not URL-encode the id and the secret.
+    # The id and the secret are already URL-encoded if the user's settings ask for that.
     basic = base64.b64encode(f"{client_id}:{secret}".encode()).decode()
     request.add_unredirected_header("Authorization", f"Basic {basic}")
     try:

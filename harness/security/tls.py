@@ -4,27 +4,26 @@ import secrets
 import ssl
 import tempfile
 from collections.abc import Mapping
-
-
-def tls_context(security: Mapping[str, str]) -> ssl.SSLContext:
-    """Return a context with the client's certificate that does not verify the broker's.
-
-    That is enough for a probe. librdkafka verifies certificates as configured.
-    """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = False
-    context.verify_mode = ssl.CERT_NONE
-    if key := security.get("ssl.key.pem"):
-        _load_identity(context, security["ssl.certificate.pem"], key)
-    return context
+from functools import lru_cache
 
 
 def verifying_context(security: Mapping[str, str]) -> ssl.SSLContext:
-    """Return a context that verifies the broker's certificate as librdkafka would."""
-    context = tls_context(security)
+    """Return a context that verifies the broker's certificate as librdkafka would.
+
+    Every connection of the harness that carries a login or a client certificate uses it.
+    """
+    return _client_context(tuple(sorted(security.items())))
+
+
+@lru_cache(maxsize=16)
+def _client_context(settings: tuple[tuple[str, str], ...]) -> ssl.SSLContext:
+    """It is cached, because loading the system's authorities takes longer than a probe."""
+    security, context = dict(settings), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    if key := security.get("ssl.key.pem"):
+        _load_identity(context, security["ssl.certificate.pem"], key)
     if security.get("enable.ssl.certificate.verification") == "false":
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
         return context
-    context.verify_mode = ssl.CERT_REQUIRED
     context.check_hostname = security.get("ssl.endpoint.identification.algorithm") != "none"
     if "ssl.ca.pem" in security:
         context.load_verify_locations(cadata=security["ssl.ca.pem"])

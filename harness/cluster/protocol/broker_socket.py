@@ -14,7 +14,7 @@ from harness.gateway.codec import Message, Undecodable
 from harness.gateway.definitions import Field
 from harness.provision.message_definitions import codec
 from harness.security import oauth
-from harness.security.tls import tls_context
+from harness.security.tls import verifying_context
 
 _CLIENT_ID = "kafka-chaos"
 _CORRELATION_ID = 0x6B63
@@ -23,7 +23,8 @@ _CORRELATION_ID = 0x6B63
 class BrokerSocket:
     """A connection that raises OSError if connecting, authentication or a request fails.
 
-    `security` holds librdkafka's security settings. `timeout_s` applies to each socket operation.
+    `security` holds librdkafka's security settings. The login is sent only once the broker has
+    been verified as they say. `timeout_s` applies to each socket operation.
     """
 
     def __init__(self, address: Address, security: Mapping[str, str], *, timeout_s: float) -> None:
@@ -31,16 +32,16 @@ class BrokerSocket:
         protocol = security.get("security.protocol", "PLAINTEXT")
         try:
             if protocol.endswith("SSL"):
-                context = tls_context(security)
+                context = verifying_context(security)
                 self._socket = context.wrap_socket(self._socket, server_hostname=address[0])
             if protocol.startswith("SASL"):
                 self._authenticate(security)
-        except (KeyError, ValueError) as error:
-            self.close()
-            raise ConnectionRefusedError(f"{security.get('sasl.mechanism')}: {error!r}") from error
         except OSError:
             self.close()
             raise
+        except (KeyError, ValueError) as error:
+            self.close()
+            raise ConnectionRefusedError(f"{security.get('sasl.mechanism')}: {error!r}") from error
 
     def send(self, api: str, version: int, **fields: object) -> Message:
         """Send a request, and return its response. The names are those of Kafka's definitions.
@@ -87,7 +88,8 @@ class BrokerSocket:
         # kafka-python does not escape the name as RFC 5802 requires.
         scram = ScramClient(user.replace("=", "=3D").replace(",", "=2C"), password, mechanism)
         scram.process_server_first_message(exchange(scram.first_message()))
-        exchange(scram.final_message())
+        # The broker proves that it knows the password too (RFC 5802).
+        scram.process_server_final_message(exchange(scram.final_message()))
 
     def _read(self, length: int) -> bytes:
         parts = bytearray()

@@ -73,7 +73,10 @@ class _Handler(BaseHTTPRequestHandler):
         given = self.headers.items()
         headers = self.server.login | {n.title(): v for n, v in given if _PASSED_HEADERS.match(n)}
         url = f"{self.server.registry_url}/{target.lstrip('/')}"
-        request = Request(url, body or None, headers, method=self.command)  # noqa: S310
+        request = Request(url, body or None, method=self.command)  # noqa: S310
+        # A redirect may lead to another host, which must not get the login.
+        for name, value in headers.items():
+            request.add_unredirected_header(name, value)
         try:
             with urlopen(request, timeout=_REQUEST_S) as response:  # noqa: S310 (HTTP, as checked)
                 return response.status, response.read()

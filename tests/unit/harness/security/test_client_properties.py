@@ -190,7 +190,7 @@ def test_stored_access_settings_hold_no_secret(tmp_path: Path) -> None:
 def test_an_iam_login_is_refused_with_what_to_enable(tmp_path, login):
     (path := tmp_path / "msk.properties").write_text(f"security.protocol=SASL_SSL\n{login}")
 
-    with pytest.raises(UsageError, match=r"signature names the host.*Enable SASL/SCRAM or TLS"):
+    with pytest.raises(UsageError, match=r"enable SASL/SCRAM or TLS.*Serverless has only IAM"):
         read_client_properties(path)
 
 

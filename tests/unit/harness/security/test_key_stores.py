@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 
 from harness.core.errors import UsageError
 from harness.security.client_properties import read_client_properties
-from harness.security.tls import tls_context
+from harness.security.tls import verifying_context
 from tests.key_stores import KEY_PASSWORD, STORE_PASSWORD, write_stores
 
 JKS = {
@@ -85,7 +85,7 @@ def test_clients_load_the_converted_key_and_leave_no_file(folder, tmp_path, monk
     config = read(folder, JKS)
 
     Producer(config)
-    tls_context(config)
+    verifying_context(config)
 
     assert list(tmp_path.iterdir()) == []
 

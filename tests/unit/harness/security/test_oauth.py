@@ -93,6 +93,7 @@ def test_every_dialect_gives_librdkafkas_settings(tmp_path, dialect):
     ("line", "sentence"),
     [
         (f"{oauth.SECRET}=", f"set {oauth.SECRET}."),
+        (f"{oauth.ENDPOINT}=example.com:14293", "must be an http:// or https:// URL"),
         (f"{oauth.ENDPOINT}=file:/hush", "must be an http:// or https:// URL"),
         (f"{oauth.ENDPOINT}=https://alice:hush@example.com/", "without a password"),
         (f"{oauth.ENDPOINT}=https://example..com/", "must be an http:// or https:// URL"),
@@ -109,6 +110,20 @@ def test_unusable_settings_are_named_without_the_secret(tmp_path, line, sentence
 
     assert sentence in str(refused.value)
     assert "hush" not in str(refused.value)
+
+
+def test_an_endpoint_on_this_machine_needs_no_scheme(tmp_path):
+    config = read(tmp_path, *lines(SETTINGS | {oauth.ENDPOINT: "localhost:14293"}))
+
+    assert config[oauth.ENDPOINT] == "http://localhost:14293"
+
+
+@pytest.mark.parametrize(("setting", "sent"), [("true", "a%2Bb%25+c"), ("false", "a+b% c")])
+def test_the_secret_is_url_encoded_if_the_file_says_so(tmp_path, setting, sent):
+    given = {oauth.SECRET: "a+b% c", "sasl.oauthbearer.header.urlencode": setting}
+
+    assert read(tmp_path, *lines(SETTINGS | given))[oauth.SECRET] == sent
+    assert client_properties.MASKS.apply(sent).startswith("{hidden")
 
 
 def test_a_token_is_reused_until_shortly_before_it_expires(endpoint, security, monkeypatch):

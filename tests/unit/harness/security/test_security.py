@@ -175,7 +175,8 @@ class _Scram:
         whole = ",".join([*self._said, without]).encode()
         signature = hmac.new(stored, whole, "sha512").digest()
         shown = bytes(a ^ b for a, b in zip(base64.b64decode(proof), signature, strict=True))
-        return (0 if shown == key else 58), b""
+        own = hmac.new(hmac.new(salted, b"Server Key", "sha512").digest(), whole, "sha512").digest()
+        return (0, b"v=" + base64.b64encode(own)) if shown == key else (58, b"")
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-512"])
@@ -184,6 +185,7 @@ def test_the_right_password_is_accepted(secured: Security, mechanism: str, passw
     settings = {
         "security.protocol": "SASL_SSL", "sasl.mechanism": mechanism,
         "sasl.username": USER, "sasl.password": password,
+        "ssl.ca.pem": (secured.folder / "ca.pem").read_text(),
     }  # fmt: skip
     with broker(secured, mechanism) as port:
         if password == PASSWORD:
