@@ -14,8 +14,10 @@ from harness.gateway import refusal
 from harness.gateway.batches import Batch
 from harness.gateway.codec import Message
 from harness.gateway.framing import Change, Request
+from harness.gateway.node_ids import NodeIds
 from harness.gateway.partitions import Topic, first_of, partitions
 from harness.gateway.rules import MAX_JOURNAL, Route, Rule
+from harness.gateway.share_sessions import ShareSessions
 
 ALIASES = range(3)
 Role = tuple[str, int]
@@ -32,7 +34,7 @@ _TO_COORDINATOR = {
         ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"), TRANSACTIONS
     ),
 }  # fmt: skip
-_READS = ("Fetch", "ListOffsets", "OffsetForLeaderEpoch", "ShareFetch")
+_READS = ("Fetch", "ListOffsets", "OffsetForLeaderEpoch")
 _LEADERLESS, _NOT_LEADER, _NOT_COORDINATOR = 5, 6, 16
 _BROKER_RESOURCE = 4
 _BASE64 = f"{string.ascii_letters}{string.digits}-_"
@@ -41,7 +43,7 @@ _NO_LEADER = {"LeaderId": -1, "LeaderEpoch": -1}
 
 @dataclass(slots=True, kw_only=True)
 class Aliases:
-    """Alias n of a broker has its id plus n times `stride`. A failover changes the other fields.
+    """The state of the aliases, which a failover changes.
 
     Attributes:
         down: the aliases that accept no connection.
@@ -57,7 +59,7 @@ class Aliases:
         brokers: the real number.
     """
 
-    stride: int
+    ids: NodeIds
     brokers: int
     down: Collection[int] = ()
     fenced: Collection[int] = ()
@@ -70,6 +72,7 @@ class Aliases:
     replicas: dict[Role, int] = field(default_factory=dict)
     ends: dict[Role, int] = field(default_factory=dict)
     _topics: dict[Topic, str] = field(default_factory=dict)
+    _shares: ShareSessions = field(default_factory=ShareSessions)
 
     def leads(self, route: Route, role: Role) -> bool:
         return self.owner(role) == route[1] and not self._is_offline(role)
@@ -81,9 +84,6 @@ class Aliases:
         first = role[1] + self.shifts[role]
         return next(a for n in ALIASES if (a := (first + n) % len(ALIASES)) not in self.away)
 
-    def route_of(self, node_id: int) -> Route:
-        return node_id % self.stride, node_id // self.stride
-
     def note(self, route: Route, sender: str, request: Request | None) -> None:
         if self.rule:
             self.rule.record(route, sender, request)
@@ -94,7 +94,17 @@ class Aliases:
         return any(self.deposed.get(role) == route[1] for role in roles)
 
     def refusal(self, request: Request, route: Route) -> Change | None:
-        """Keep a write from the broker if this alias lacks the role for it."""
+        """Keep a write or an acquisition from the broker if this alias lacks the role for it."""
+        if request.api == "ShareFetch":
+            change, is_refused = self._shares.diverted(
+                request, route, lambda *place: self.leads(route, self._role(*place)), _NOT_LEADER
+            )
+            if is_refused:
+                self.note(route, request.client_id, request)
+            return change
+        return self._refused_write(request, route)
+
+    def _refused_write(self, request: Request, route: Route) -> Change | None:
         if request.api == "Produce":
             results = {
                 (topic, index): result
@@ -148,7 +158,7 @@ class Aliases:
             # No alias is a follower that could serve a rack.
             body["RackId"] = ""
         elif api == "ApiVersions" and body.get("NodeId", -1) >= 0:
-            body["NodeId"] %= self.stride
+            body["NodeId"] = self.ids.route_of(body["NodeId"])[0]
         elif api in ("ShareFetch", "ShareAcknowledge") and (member := body["MemberId"]):
             # A broker has one share session for each member.
             first = (_BASE64.find(member[0]) + route[1]) % len(_BASE64)
@@ -159,7 +169,8 @@ class Aliases:
                 topic["ReplicationFactor"] = min(topic["ReplicationFactor"], self.brokers)
         for resource in body["Resources"] if api == "DescribeConfigs" else ():
             if resource["ResourceType"] == _BROKER_RESOURCE and resource["ResourceName"].isdigit():
-                resource["ResourceName"] = str(int(resource["ResourceName"]) % self.stride)
+                node, _ = self.ids.route_of(int(resource["ResourceName"]))
+                resource["ResourceName"] = str(node)
 
     def to_client(self, request: Request, body: Message, route: Route) -> None:
         api = request.api
@@ -170,24 +181,24 @@ class Aliases:
             for found in (
                 each for each in body.get("Coordinators", [body]) if not each["ErrorCode"]
             ):
-                found["NodeId"] += self.stride * self.owner(role)
+                found["NodeId"] = self.ids.id_of(found["NodeId"], self.owner(role))
         elif api == "DescribeConfigs":
             # A client matches the results with its resources by name.
             for asked, result in zip(_of_brokers(request.body), _of_brokers(body), strict=False):
                 result["ResourceName"] = asked["ResourceName"]
-        elif api in ("Produce", "ShareAcknowledge", *_READS):
+        elif api in ("Produce", "ShareFetch", "ShareAcknowledge", *_READS):
             self._from_leader(request, body, route)
 
     def _describe(self, body: Message) -> None:
-        listed = [alias * self.stride for alias in ALIASES if alias not in self.fenced]
+        listed, id_of = [alias for alias in ALIASES if alias not in self.fenced], self.ids.id_of
         body["Brokers"] = [
-            broker | dict.fromkeys(("NodeId", "BrokerId"), node + offset)
+            broker | dict.fromkeys(("NodeId", "BrokerId"), id_of(node, alias))
             for broker in body.get("Brokers", ())
             for node in [first_of(broker, "NodeId", "BrokerId")]
-            for offset in listed
+            for alias in listed
         ]
         if body.get("ControllerId", -1) >= 0:
-            body["ControllerId"] += listed[0]
+            body["ControllerId"] = id_of(body["ControllerId"], listed[0])
         self._topics |= {t["TopicId"]: t["Name"] for t in body.get("Topics", ()) if "TopicId" in t}
         for topic, index, partition in partitions(body):
             role, leader = self._role(topic, index), partition["LeaderId"]
@@ -195,9 +206,9 @@ class Aliases:
             if partition.get("LeaderEpoch", -1) >= 0:
                 partition["LeaderEpoch"] += self.epoch
             if leader >= 0:
-                partition["LeaderId"] += self.stride * self.owner(role)
-                partition["ReplicaNodes"] = [leader + self.stride * alias for alias in ALIASES]
-                partition["IsrNodes"] = [leader + offset for offset in listed]
+                partition["LeaderId"] = id_of(leader, self.owner(role))
+                partition["ReplicaNodes"] = [id_of(leader, alias) for alias in ALIASES]
+                partition["IsrNodes"] = [id_of(leader, alias) for alias in listed]
             if self._is_offline(role):
                 partition.update(ErrorCode=_LEADERLESS, LeaderId=-1, IsrNodes=[])
                 if self.rule:

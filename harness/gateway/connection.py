@@ -52,6 +52,8 @@ class _Exchange:
     restores: list[Restore] = field(default_factory=list)
     hit: Hit | None = None
     """Set if the request is held."""
+    own_response: bytes | None = None
+    """Set if the broker does not get the request."""
 
 
 class Connection:
@@ -78,7 +80,7 @@ class Connection:
         self._held: _Exchange | None = None
         self._delayed: tuple[Rule, Hit, Buffer] | None = None
         self._timer: asyncio.TimerHandle | None = None
-        self._is_blocked = False
+        self._is_blocked = self._has_unanswered_writes = False
         self._silenced: tuple[Rule, Hit] | None = None
 
     def is_open(self) -> bool:
@@ -195,6 +197,10 @@ class Connection:
 
     def _forward(self, exchange: _Exchange, change: Change | None = None) -> None:
         request, view = exchange.request, self._shared.view
+        if view and (response := view.own_response(request)):
+            exchange.own_response, self._awaited[request.correlation_id] = response, exchange
+            self._send_responses()
+            return
         has_response = request.api != "Produce" or request.body.get("Acks") != 0
         changes = [change] if change else []
         try:
@@ -203,6 +209,7 @@ class Connection:
             self._reject(error)
             return
         exchange.restores = [restore for _, restore in reversed(changes)]
+        self._has_unanswered_writes |= not has_response
         if has_response:
             self._awaited[request.correlation_id] = exchange
         elif exchange.rule and not exchange.hit:
@@ -260,8 +267,8 @@ class Connection:
             self._send_responses()
 
     def _send_responses(self) -> None:
-        while self._unsent and self._delayed is None:
-            frame, view = self._unsent.popleft(), self._shared.view
+        while self._delayed is None and (frame := self._next_response()) is not None:
+            view = self._shared.view
             if self._responses.is_opaque:
                 self._reject("The broker uses TLS.") if view else self.sender.write(frame)
             elif exchange := self._awaited.pop(int.from_bytes(frame[:4], signed=True), None):
@@ -270,10 +277,18 @@ class Connection:
                 except Undecodable as error:
                     self._reject(error)
             elif view and not self._token_responses:
-                self._reject("The broker responded to no request.")
+                # Event Hubs responds even to acks=0. Like Kafka, the gateway does not.
+                if not self._has_unanswered_writes:
+                    self._reject("The broker responded to no request.")
             else:
                 self._token_responses -= 1
                 self.sender.write_frame(frame)
+
+    def _next_response(self) -> Buffer | None:
+        """The gateway's own response is due when those before it have been sent."""
+        if (oldest := next(iter(self._awaited.values()), None)) and oldest.own_response:
+            return oldest.own_response
+        return self._unsent.popleft() if self._unsent else None
 
     def _on_response(self, exchange: _Exchange, frame: Buffer) -> None:
         request, rule = exchange.request, exchange.rule

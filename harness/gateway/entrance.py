@@ -14,6 +14,7 @@ from harness.gateway.connection import Connection, Shared
 from harness.gateway.ends import End
 from harness.gateway.failovers import Failover
 from harness.gateway.names import Names
+from harness.gateway.node_ids import NodeIds
 from harness.gateway.proxy import Proxy, Reply
 from harness.gateway.rules import Route, Rule
 from harness.gateway.view import Address, View
@@ -22,8 +23,6 @@ LOOPBACK = "127.0.0.1"
 
 Dial = Callable[[End, int, Address], Awaitable[None]]
 """Connects an end to the broker with a node id and an address, or raises OSError."""
-
-_LEAST_STRIDE = 1000
 
 
 class Entrance(Proxy):
@@ -39,9 +38,8 @@ class Entrance(Proxy):
         names: Names | None = None,
         has_aliases: bool = False,
     ) -> None:
-        # Room for the ids of brokers that join later.
-        stride = max(_LEAST_STRIDE, 10 ** (len(str(max(brokers))) + 1))
-        self._aliases = Aliases(stride=stride, brokers=len(brokers)) if has_aliases else None
+        aliases = Aliases(ids=NodeIds(brokers), brokers=len(brokers))
+        self._aliases = aliases if has_aliases else None
         self._view = View(
             codec=codec, brokers=dict(brokers), listener=self._listener, names=names,
             aliases=self._aliases,

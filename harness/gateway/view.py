@@ -51,18 +51,21 @@ class View:
     def changes(self, request: Request, route: Route) -> list[Change]:
         """Return the steps from a client's request to the broker's. Raises Undecodable."""
         if request.version not in self._offered.get(request.api_key, ()):
-            if request.api_key != API_VERSIONS:
-                name = request.api or f"API {request.api_key}"
-                raise Undecodable(
-                    f"It does not offer {name} v{request.version}, which that client sent."
-                )
-            return [(request.placeholder(), lambda _: self._as_older_broker(request))]
+            name = request.api or f"API {request.api_key}"
+            raise Undecodable(
+                f"It does not offer {name} v{request.version}, which that client sent."
+            )
         imitated = self.aliases.refusal(request, route) if self.aliases else None
         request = imitated[0] if imitated else request
         return [*filter(None, [imitated]), self._translated(request, route)]
 
-    def _as_older_broker(self, request: Request) -> bytes:
-        """Tell a client which version of ApiVersions to send instead (KIP-511)."""
+    def own_response(self, request: Request) -> bytes | None:
+        """Tell a client which version of ApiVersions to send instead of a newer one (KIP-511).
+
+        The broker gets nothing, because it accepts only one ApiVersions before a SASL login.
+        """
+        if request.api_key != API_VERSIONS or request.version in self._offered[API_VERSIONS]:
+            return None
         known = {"ApiKey": API_VERSIONS, "MaxVersion": self._offered[API_VERSIONS][-1]}
         response = {"ErrorCode": _UNSUPPORTED_VERSION, "ApiKeys": [known]}
         return self.codec.encode_response(API_VERSIONS, 0, request.correlation_id, response)
@@ -108,7 +111,7 @@ class View:
         listed = body.get(WITH_BROKERS.get(request.api, ""), [body] * ("Host" in body))
         for broker in listed:
             if (shown := first_of(broker, "NodeId", "BrokerId")) >= 0 and broker["Host"]:
-                route = self.aliases.route_of(shown) if self.aliases else (shown, 0)
+                route = self.aliases.ids.route_of(shown) if self.aliases else (shown, 0)
                 self.brokers[route[0]] = broker["Host"], broker["Port"]
                 broker["Host"], broker["Port"] = self.listener(route)
         return bool(listed)

@@ -15,6 +15,7 @@ from tests.unit.harness.gateway.bench import (
     frame,
     id_of,
     only_partition,
+    parsed,
     read_frame,
     run,
     sized,
@@ -96,10 +97,11 @@ def test_a_newer_client_learns_which_version_of_api_versions_to_send():
     key = KEYS["ApiVersions"]
     last = codec().definitions.versions(key)[-1]
 
-    async def test(client, _broker):
-        known = frame(key, last)
+    async def test(client, broker):
+        known, earlier = frame(key, last, 2), client.send("Metadata", 1)
         client.writer.write(known[:6] + (last + 1).to_bytes(2) + known[8:])
 
+        assert (await client.receive(earlier))["Brokers"]
         response = codec().decode_response(key, 0, await read_frame(client.reader))
 
         assert response == {
@@ -107,6 +109,19 @@ def test_a_newer_client_learns_which_version_of_api_versions_to_send():
             "ApiKeys": [{"ApiKey": key, "MinVersion": 0, "MaxVersion": last}],
         }
         assert (await client.call(key, last))["ErrorCode"] == 0
+        # Before a SASL login, a broker closes the connection at a second one.
+        assert [each.api for each in broker.requests].count("ApiVersions") == 1
+
+    run_prefixed(test)
+
+
+def test_a_response_to_a_write_without_acks_is_dropped():
+    async def test(client, broker):
+        client.writer.write(data := frame("Produce", 7, 9, **written(acks=0)))
+        await until(lambda: broker.requests and broker.requests[-1].api == "Produce")
+        broker.writers[-1].write(sized(parsed(data).encode_response({})))
+
+        assert (await client.call("Metadata", 1))["Brokers"]
 
     run_prefixed(test)
 

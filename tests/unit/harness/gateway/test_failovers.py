@@ -3,6 +3,7 @@
 import pytest
 
 from harness.gateway import failovers
+from harness.gateway.node_ids import NodeIds
 from harness.gateway.partitions import partitions
 from tests.unit.harness.gateway.bench import (
     EPOCH,
@@ -272,3 +273,41 @@ def test_an_entrance_without_aliases_has_no_failover():
             fail(bench, "outage")
 
     run(test, front="entrance")
+
+
+@pytest.mark.parametrize("brokers", [(1, 2), (1, 1001, 2001), (100_000_000,), (2**31 - 1, 999)])
+def test_every_alias_has_an_id_of_its_own_that_fits_the_protocol(brokers):
+    ids = NodeIds(brokers)
+    # The last one joins later, with the id that an alias already has.
+    routes = [(node, alias) for node in brokers for alias in range(3)]
+    routes.append((ids.id_of(brokers[0], 1), 0))
+
+    shown = [ids.id_of(*route) for route in routes]
+
+    assert [ids.route_of(each) for each in shown] == routes
+    assert all(0 <= each < 2**31 for each in shown)
+    assert [ids.id_of(node, 0) for node in brokers] == list(brokers)
+
+
+def test_an_alias_acquires_records_only_while_it_leads():
+    async def share_fetch(bench, client, epoch, *named):
+        topics = [{"TopicId": id_of("t"), "Partitions": [{"PartitionIndex": n} for n in named]}]
+        member = {"GroupId": "g", "MemberId": "A" * 22, "ShareSessionEpoch": epoch}
+        response = await client.call("ShareFetch", 1, Topics=topics, **member)
+        sent = bench.broker.requests[-1].body
+        return (
+            sorted(index for _, index, _ in partitions(sent)),
+            sorted(n for topic in sent["ForgottenTopicsData"] for n in topic["Partitions"]),
+            {index: each["ErrorCode"] for _, index, each in partitions(response)},
+        )
+
+    async def test(bench, clients):
+        aliases = bench.proxy._aliases
+        assert await share_fetch(bench, clients[0], 0, 0, 1) == ([0], [], {1: NOT_LEADER})
+        # The session has both partitions, although later requests name neither.
+        aliases.shifts["t", 0], aliases.shifts["t", 1] = 1, 2
+        assert await share_fetch(bench, clients[0], 1) == ([1], [0], {0: NOT_LEADER})
+        aliases.shifts["t", 0] = 0
+        assert await share_fetch(bench, clients[0], 2) == ([0, 1], [], {})
+
+    run_aliased(test)
