@@ -38,7 +38,7 @@ class Node:
         is_spare: its JVM does not start with the cluster.
         wait_for: the `host:port` listeners that must be open before the node's first start.
         service_ports: further plaintext listeners, for the services of a user's Compose file.
-        private_variables: names and values of its environment that must not be stored.
+        private_variables: names and values of its variables and properties that must not be stored.
     """
 
     node_id: int

@@ -205,6 +205,14 @@ class DockerCluster(AgentCluster):
 
     def container_log(self, node: Broker | Node, *, lines: int) -> bytes:
         content = self._containers[node.node_id].container.logs(tail=lines)
+        return self._masked(content)
+
+    def _storable_log(self, node: Node) -> bytes:
+        if node.server_log is None:
+            return self.container_log(node, lines=_LOG_LINES)
+        return self._masked(self.logs.server_log(node))
+
+    def _masked(self, content: bytes) -> bytes:
         private = {pair for each in self.topology.nodes for pair in each.private_variables}
         return without_variables(content, private)
 
@@ -372,8 +380,7 @@ class DockerCluster(AgentCluster):
                 folder = self._folder_of(node)
                 if node.properties:
                     (folder / "server.properties").write_text(node.properties, encoding="utf-8")
-                if node.server_log is None:
-                    (folder / "server.log").write_bytes(self.container_log(node, lines=_LOG_LINES))
+                (folder / "server.log").write_bytes(self._storable_log(node))
                 self.logs.save(node, folder)
                 if images := self.topology.covered_images:
                     self.logs.save_coverage(node, folder)

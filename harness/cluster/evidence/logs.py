@@ -54,9 +54,7 @@ class ClusterLogs:
         return [json.loads(line) for line in lines.splitlines()]
 
     def save(self, node: Node, folder: Path) -> None:
-        """Copy a node's server log, its replica states and all its GC logs into a folder."""
-        if node.server_log is not None:
-            (folder / "server.log").write_bytes(self.server_log(node))
+        """Copy a node's replica states and all its GC logs into a folder."""
         pid = self._pids[node.node_id]
         earlier = self._earlier_bytes[node.node_id]
         states = self._agent.read(pid, REPLICA_STATES_PATH, offset=earlier)

@@ -42,7 +42,11 @@ from harness.cluster.docker.compose_files.mounts import MakeCopies, escape, isol
 from harness.cluster.docker.compose_files.networks import isolate_networks
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile, compose_command
-from harness.cluster.docker.compose_files.redaction import private_variables, without_secrets
+from harness.cluster.docker.compose_files.redaction import (
+    private_properties,
+    private_variables,
+    without_secrets,
+)
 from harness.cluster.docker.compose_files.replacement import insert_brokers
 from harness.cluster.docker.compose_files.roles import chroot_of, looks_like_zookeeper
 from harness.cluster.docker.compose_files.services import AGENT_SERVICE, Service
@@ -339,6 +343,7 @@ def _connect(node: ServiceNode, document: dict[str, Any], free_port: int, say: S
 
 def _node(node: ServiceNode, service: Service, properties: Mapping[str, str]) -> Node:
     labels = service.get("labels") or {}
+    private = private_variables(service, is_node=True) | private_properties(properties)
     return Node(
         node_id=node.node_id,
         service=node.service,
@@ -353,7 +358,7 @@ def _node(node: ServiceNode, service: Service, properties: Mapping[str, str]) ->
         data=labels.get("kafka-chaos.data-dir") or metadata_folder(properties),
         gc_log=labels.get("kafka-chaos.gc-log") or ADDED_GC_LOG,
         server_log=labels.get("kafka-chaos.server-log"),
-        private_variables=tuple(private_variables(service, is_node=True).items()),
+        private_variables=tuple(private.items()),
     )
 
 

@@ -5,38 +5,49 @@ import shlex
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from harness.cluster.docker.compose_files.broker_config import start_overrides
 from harness.cluster.docker.compose_files.services import Service, command_of
 from harness.core.secrets.masking import DISTINCT_CHARS, Masks
 from harness.core.secrets.passwords import is_secret_name, without_passwords
+from harness.core.secrets.settings import is_harmless
 
 HIDDEN = "(hidden: a secret)"
 
 _SECRET = re.compile(r"(?i)passw|secret|jaas|token|credential|private|ssl_key|ssl\.key")
-"""Names of settings whose values must not be stored in a run folder."""
+"""Names of labels and other keys of a Compose file whose values must not be stored."""
 _LOGIN = re.compile(r"LoginModule|PRIVATE KEY|(?i:password|secret)\s*=")
 """Matches credentials in a value, whatever the setting is called."""
-_NODE_SETTING = re.compile(
-    r"KAFKA_|KC_RUN$|ZOO(KEEPER)?_|(CLUSTER|NODE|BROKER)_ID$|JDK_JAVA_OPTIONS$"
-)
+_NODE_SETTING = re.compile(r"KAFKA_|ZOO(KEEPER)?_|(CLUSTER|NODE|BROKER)_ID$")
 """A node's other variables may come from an env_file that it shares with a program."""
+_RUN_VARIABLE = "KC_RUN"
 _FREE_TEXT = ("command", "entrypoint", "healthcheck", "labels", "post_start", "pre_stop")
 _VALUES = ("args", "content", "dockerfile_inline", "options")
 """Build arguments, inline files and the options of log drivers."""
 
 
 def private_variables(service: Service, *, is_node: bool) -> dict[str, str]:
-    """Return the variables whose values a run must not store: all but a node's plain settings."""
+    """Return the variables whose values a run must not store: all but a node's harmless ones."""
     return {
         name: str(value).replace("$$", "$")
         for name, value in (service.get("environment") or {}).items()
-        if value and (not is_node or not _NODE_SETTING.match(name) or is_secret_name(name))
+        if value and not (is_node and _is_harmless_variable(name))
     }
+
+
+def _is_harmless_variable(name: str) -> bool:
+    return name == _RUN_VARIABLE or bool(_NODE_SETTING.match(name) and is_harmless(name))
+
+
+def private_properties(properties: Mapping[str, str]) -> dict[str, str]:
+    """Return the properties of a node whose values a run must not store."""
+    return {key: value for key, value in properties.items() if value and not is_harmless(key)}
 
 
 def add_secrets(masks: Masks, document: Mapping[str, Any], nodes: Collection[str]) -> None:
     """Add the services' private variables, and the passwords in their commands."""
     for name, service in document["services"].items():
         masks.add_environment(private_variables(service, is_node=name in nodes))
+        masks.add_environment(private_properties(start_overrides(service)))
         for words in (command_of(service), (service.get("healthcheck") or {}).get("test") or []):
             scripts = [word for word in words if " " in word]
             arguments = shlex.join(word for word in words if word not in scripts)
@@ -45,12 +56,13 @@ def add_secrets(masks: Masks, document: Mapping[str, Any], nodes: Collection[str
 
 
 def without_variables(log: bytes, variables: Collection[tuple[str, str]]) -> bytes:
-    """Mask `NAME=value` in a node's log, which some images begin with their environment.
+    """Mask `NAME=value` in a node's log, where images, plugins and the JVM print their settings.
 
     The verifier reads the log, so a value on its own is masked only if no setting can equal it.
     """
     for name, value in variables:
-        log = log.replace(f"{name}={value}".encode(), f"{name}={{hidden}}".encode())
+        for sign in ("=", " = ", ": ") if value.encode() in log else ():
+            log = log.replace(f"{name}{sign}{value}".encode(), f"{name}{sign}{{hidden}}".encode())
         if is_secret_name(name) and len(value) >= 2 * DISTINCT_CHARS:
             log = log.replace(value.encode(), b"{hidden}")
     return log

@@ -114,6 +114,25 @@ def test_a_route_that_cannot_be_given_or_withheld_is_rejected(tmp_path):
         with_app(tmp_path, {"network_mode": "service:log"})
 
 
+@pytest.mark.parametrize("source", ["environment", "override", "file"])
+def test_a_nodes_setting_is_stored_only_if_its_key_is_harmless(tmp_path, source):
+    (tmp_path / "server.properties").write_text("acme.handshake=hush-1234\n")
+    start = ["kafka-server-start.sh", "/k.properties", "--override", "acme.handshake=hush-1234"]
+    node = {
+        "environment": broker(KAFKA_ACME_HANDSHAKE="hush-1234"),
+        "override": broker() | {"command": start},
+        "file": broker() | {"volumes": ["./server.properties:/etc/kafka/server.properties"]},
+    }[source]
+
+    topology = topology_of(read(tmp_path, ZOOKEEPER | {"log": node}))
+
+    assert "hush" not in topology.shown
+    assert "zk:2181" in topology.shown
+    log = b"\tacme.handshake = hush-1234\n\tzookeeper.connect = zk:2181\n"
+    masked = without_variables(log, topology.nodes[0].private_variables)
+    assert masked == log.replace(b"hush-1234", b"{hidden}")
+
+
 def test_the_saved_copy_has_no_value_of_an_environment(tmp_path):
     (tmp_path / "app.env").write_text("URL=pg://u:hush1@db\nTENANT=hush2\nKAFKA_API_KEY=hush3\n")
     program = {
