@@ -61,7 +61,7 @@ _LOAD, _IF_EQUAL, _IF_SET, _RETURN = 0x20, 0x15, 0x45, 0x06
 _ALLOW, _NOTIFY, _FAIL = 0x7FFF0000, 0x7FC00000, 0x00050000
 _NUMBER_AT, _ARCHITECTURE_AT, _ARGUMENTS_AT = 0, 4, 16
 _MSG_FASTOPEN = 0x20000000
-_RECEIVE, _RESPOND, _CONTINUE = 0xC0502100, 0xC0182101, 1
+_RECEIVE, _RESPOND, _IS_VALID, _CONTINUE = 0xC0502100, 0xC0182101, 0x80082102, 1
 _REQUEST, _RESPONSE = struct.Struct("QIIiIQ6Q"), struct.Struct("QqiI")
 _MAX_ADDRESS_BYTES = 128
 
@@ -94,13 +94,13 @@ def start_filtered(start: Callable[[], _Started], decide: Decide) -> _Started:
 
 def _install() -> int:
     """Install the filter in this thread, and return the descriptor of its notifications."""
-    calls = _CALLS.get(platform.machine())
-    if sys.platform != "linux" or calls is None:
+    libc, calls = ctypes.CDLL(None, use_errno=True), _CALLS.get(platform.machine())
+    if not hasattr(libc, "prctl") or calls is None:
         raise OSError(errno.ENOSYS, "that needs Linux on x86-64 or arm64")
     major, minor = os.uname().release.replace("-", ".").split(".")[:2]
     if (int(major), int(minor)) < _FIRST_LINUX:
         raise OSError(errno.ENOSYS, "that needs Linux 5.5 or later")
-    libc, instructions = ctypes.CDLL(None, use_errno=True), _program(calls)
+    instructions = _program(calls)
     code = ctypes.create_string_buffer(b"".join(instructions))
     program = struct.pack("HP", len(instructions), ctypes.addressof(code))
     libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
@@ -167,6 +167,8 @@ def _serve(listener: int, decide: Decide) -> None:
         if peer is None or peer in permitted:
             _respond(listener, identity, 0)
             continue
+        if not _is_waiting(listener, identity):
+            continue
         # A slow decision must not delay the other connections.
         deciding = [each for each in deciding if each.is_alive()]
         deciding += [
@@ -176,6 +178,14 @@ def _serve(listener: int, decide: Decide) -> None:
     for each in deciding:
         each.join()
     os.close(listener)
+
+
+def _is_waiting(listener: int, identity: int) -> bool:
+    """The memory of a process that has just been killed cannot be read, which means nothing."""
+    with suppress(FileNotFoundError):
+        fcntl.ioctl(listener, _IS_VALID, struct.pack("Q", identity))
+        return True
+    return False
 
 
 def _respond(listener: int, identity: int, error: int) -> None:
@@ -192,11 +202,11 @@ def _peer_of(thread: int, descriptor: int, pointer: int, size: int) -> Peer | No
         protocol = os.getxattr(f"/proc/{thread}/fd/{descriptor}", "system.sockprotoname")
         with open(f"/proc/{thread}/mem", "rb", buffering=0) as memory:
             raw = os.pread(memory.fileno(), min(size, _MAX_ADDRESS_BYTES), pointer)
-    except PermissionError:
-        return Peer("unknown")
+    except FileNotFoundError:
+        # The kernel rejects a descriptor that is closed.
+        return None if os.path.exists(f"/proc/{thread}") else Peer("unknown")
     except (OSError, OverflowError):
-        # The process has ended, or the kernel will reject its arguments.
-        return None
+        return Peer("unknown")
     raw = raw.ljust(_MAX_ADDRESS_BYTES, b"\0")
     family, port = int.from_bytes(raw[:2], sys.byteorder), int.from_bytes(raw[2:4], "big")
     if family == socket.AF_UNIX:

@@ -1,11 +1,14 @@
 """The same runs have the same verdicts, and check the same invariants, on every kind of engine."""
 
+import errno
 import json
+import shlex
 import shutil
 import subprocess
 import sys
 from importlib.util import find_spec
 from pathlib import Path
+from subprocess import PIPE
 
 import psutil
 import pytest
@@ -14,6 +17,7 @@ from junitparser import JUnitXml
 
 from harness.core.wait import wait_until
 from harness.host.cache import cache_folder
+from harness.processes import connect_filter
 from harness.provision.images import agent_image
 from tests.hosts.environments import CHECKOUT, HERE
 from tests.suites.test_applications import BILLING, CLI, EXAMPLES, TOPICS, verdict_of
@@ -21,6 +25,26 @@ from tests.suites.test_other_engines import HELD_REQUESTS, assert_invariants_che
 from tests.suites.verdicts import kinds_ruled
 
 KILL = ("--app-cases", "kill-before-produce", "--app-stuck-after", "20s", "--seed", "1")
+ONE_BROKER = ("--brokers", "1", "--replication-factor", "1", "--min-isr", "1")
+OTHER_KAFKA = """
+import socket, sys
+server = socket.create_server(("127.0.0.1", 9092))
+print("listening", flush=True)
+sys.stdin.read()
+server.setblocking(False)
+try:
+    while True:
+        sys.stdout.buffer.write(server.accept()[0].recv(100))
+except BlockingIOError:
+    pass
+"""
+REFUSED_IN_A_CONTAINER = """
+import subprocess
+peers, call = [], "import socket; print(socket.socket().connect_ex(('127.0.0.1', 9092)))"
+start = lambda: subprocess.Popen([sys.executable, "-c", call])
+start_filtered(start, lambda peer: peers.append(peer) or errno.EACCES).wait()
+print(peers[-1].address, peers[-1].port)
+"""
 DIRECT, RELAYED = "directly", "through a relay"
 ROUTES = {
     "local": (DIRECT, DIRECT), "podman": (DIRECT, DIRECT), "desktop": (DIRECT, RELAYED),
@@ -107,6 +131,54 @@ def test_billing(host, tmp_path, has_bug):
     report = verdict_of(done, tmp_path, *["app-missing"] * has_bug)
     assert [case["state"] for case in report.app["cases"]] == ["failed" if has_bug else "passed"]
     assert_invariants_checked(report)
+
+
+def test_a_connection_to_another_kafka_is_refused_or_the_run_says_that_it_is_not(host, tmp_path):
+    """The setup command starts after another Kafka, and tries to write to it."""
+    send = "import socket; socket.create_connection(('127.0.0.1', 9092)).sendall(b'record')"
+    setup = f"{shlex.join([sys.executable, '-c', send])}; exit 7"
+    with host.start(sys.executable, "-c", OTHER_KAFKA, stdin=PIPE, stdout=PIPE) as other:
+        assert other.stdout.readline() == b"listening\n"
+        done = host.run(
+            *CLI,
+            "run",
+            *ONE_BROKER,
+            "--app",
+            BILLING,
+            *TOPICS,
+            "--app-setup",
+            setup,
+            *KILL,
+            "--store",
+            tmp_path,
+        )
+        received, _ = other.communicate()
+
+    is_like_macos = host.kind == "desktop"
+    assert done.returncode == 2, done.stderr
+    assert ("Every command is not guarded" in done.stderr) == is_like_macos
+    assert ("--app-setup tried to connect" in done.stderr) != is_like_macos
+    assert received == (b"record" if is_like_macos else b"")
+
+
+def test_the_filter_works_in_a_container_without_privileges(host):
+    """A CI job runs the harness there, under the engine's default seccomp profile."""
+    source = Path(connect_filter.__file__).read_text() + REFUSED_IN_A_CONTAINER
+
+    printed = host.check(
+        "docker",
+        "run",
+        "--rm",
+        "--network=none",
+        "--user=65534",
+        "--cap-drop=ALL",
+        "--entrypoint=python3",
+        agent_image(),
+        "-c",
+        source,
+    )
+
+    assert printed.split() == [str(errno.EACCES), "127.0.0.1", "9092"]
 
 
 def write_service(folder):

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
+from workloads.clients.conformance.mock_cluster import MockCluster
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -56,6 +57,24 @@ def test_a_custom_client_is_verified(tmp_path: Path) -> None:
     assert verdict["verdict"] == "VALID", verdict["reasons"]
     assert "reference" in facts["client_versions"]
     assert verdict["counts"]["acked"] > 1000
+
+
+def test_a_custom_client_cannot_reach_another_kafka(tmp_path: Path) -> None:
+    other = MockCluster(brokers=1)
+    address = other.bootstrap.replace(":", "/")
+    script = f"echo record >/dev/tcp/{address}; exec {shlex.quote(sys.executable)} {REFERENCE}"
+    flags = ("--client-cmd", shlex.join(["bash", "-c", script]), "--store", str(tmp_path))
+
+    done = subprocess.run(
+        [sys.executable, "-m", "harness.cli.main", "run", "undisturbed", *flags],
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
+    )
+
+    assert done.returncode == 2, done.stderr
+    assert "--client-cmd tried to connect to another Kafka" in done.stderr
 
 
 @pytest.mark.skipif(shutil.which("go") is None, reason="there is no Go to build the client with")

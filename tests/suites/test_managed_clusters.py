@@ -11,7 +11,10 @@ from types import SimpleNamespace
 import psutil
 import pytest
 
+from harness.cluster.outside_cluster import count_brokers
 from harness.core.wait import wait_until
+from harness.run.guard.addresses import addresses_in
+from harness.run.guard.kafka_probe import Server, identify
 from harness.security.access import Access
 from tests.suites.managed_clusters import oauth_cluster, secured_cluster
 from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
@@ -146,12 +149,25 @@ class TestThreeBrokersWithAcls:
         assert done.returncode == 2, done.stderr
         assert "The login of --client-config was refused" in done.stderr
 
-    def test_a_program_that_bypasses_the_gateway_gets_no_input(self, secured, tmp_path):
-        done = run_on(secured, tmp_path, f"KAFKA_BOOTSTRAP_SERVERS={secured.bootstrap} {BILLING}")
+    @pytest.mark.parametrize("name", ["The program", "--app-setup", "--app-dump"])
+    def test_a_command_that_bypasses_the_gateway_is_refused(self, secured, tmp_path, name):
+        bypass = f"KAFKA_BOOTSTRAP_SERVERS={secured.bootstrap} {BILLING}"
+        words = (bypass,) if name == "The program" else (BILLING, name, bypass)
+
+        done = run_on(secured, tmp_path, *words)
 
         assert done.returncode == 2, done.stderr
-        assert "Let all of its clients use KAFKA_BOOTSTRAP_SERVERS" in done.stderr
-        assert not list(tmp_path.glob("*/history/send/*"))
+        assert f"{name} tried to connect to a real broker" in done.stderr
+
+    def test_a_broker_of_another_authority_gets_no_login(self, secured, tmp_path):
+        lines = secured.librdkafka_config.read_text().splitlines()
+        untrusting = tmp_path / "untrusting.properties"
+        untrusting.write_text("\n".join(line for line in lines if not line.startswith("ssl.ca.")))
+        access = Access(secured.bootstrap, str(untrusting))
+
+        assert count_brokers(access) is None
+        assert count_brokers(Access(secured.bootstrap, str(secured.librdkafka_config))) == 3
+        assert identify(addresses_in(secured.bootstrap)[0]) is not Server.OTHER
 
     def test_a_killed_harness_leaves_no_topic_or_group(self, secured, tmp_path):
         before = secured.snapshot()

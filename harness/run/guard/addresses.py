@@ -48,13 +48,13 @@ def is_served_by_commands(address: Address, guard: str) -> bool:
     for supervisor in psutil.Process().children(recursive=True):
         with suppress(psutil.Error):
             members = supervisor.children(recursive=True) if guard in supervisor.cmdline() else []
-            if any(_listens(member, port) for member in members):
+            if any(port in listening_ports(member) for member in members):
                 return True
     return False
 
 
-def _listens(process: psutil.Process, port: int) -> bool:
+def listening_ports(process: psutil.Process) -> set[int]:
     with suppress(psutil.Error):
         sockets = process.net_connections("tcp")
-        return any(c.status == psutil.CONN_LISTEN and c.laddr.port == port for c in sockets)
-    return False
+        return {each.laddr.port for each in sockets if each.status == psutil.CONN_LISTEN}
+    return set()

@@ -10,6 +10,7 @@ import sys
 import threading
 from contextlib import ExitStack, closing, suppress
 from http.server import BaseHTTPRequestHandler
+from pathlib import Path
 
 import pytest
 from confluent_kafka import Producer
@@ -30,6 +31,7 @@ from workloads.app import App
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the filter")
 
+CHECKOUT = Path(__file__).resolve().parents[4]
 SEND = """
 import socket, sys
 try:
@@ -331,3 +333,12 @@ def test_a_command_that_gains_privileges_runs_without_the_filter(guarded, monkey
     assert (run.output(status), run.output(f"A=1 sudo {status}")) == ("1", "0")
     with pytest.raises(UsageError, match="`sudo` needs privileges"):
         announced(USERS, app_dump="sudo -u postgres psql")
+
+
+def test_a_machine_like_macos_says_that_it_has_no_filter():
+    source = "from harness.processes.guarded import why_no_guard; print(why_no_guard())"
+    path = os.pathsep.join(map(str, (CHECKOUT / "tests/hosts/without_proc", CHECKOUT)))
+
+    printed = subprocess.check_output([sys.executable, "-c", source], env={"PYTHONPATH": path})
+
+    assert printed.startswith(b"that needs Linux")
