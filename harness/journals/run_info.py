@@ -82,6 +82,8 @@ class ClusterInfo:
     features: tuple[tuple[str, int], ...] = ()
     upgrade_to: str | None = None
     kubernetes: str | None = None
+    kube_context: str | None = None
+    allow_other_topics: bool = False
     agent_image: str | None = None
     pods: PodFacts | None = None
     gateway_port: int = 0

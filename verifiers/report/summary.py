@@ -118,10 +118,10 @@ def _next_steps(record: RunRecord) -> list[str]:
     ]
     if not unmatched:
         return []
-    run, cluster = str(record.folder), record.settings["cluster"]
+    run, cluster = str(record.folder), record.cluster
     # Neither command takes the consent for a cluster on Kubernetes from the run's folder.
-    context = ["--context", str(cluster["kube_context"])] if cluster.get("kube_context") else []
-    allowed = ["--allow-other-topics", "on"] if cluster.get("allow_other_topics") else []
+    context = ["--context", cluster.kube_context] if cluster.kube_context else []
+    allowed = ["--allow-other-topics", "on"] if cluster.allow_other_topics else []
     to_shrink = shlex.join([run, *context, *allowed])
     shrink = [] if record.claim else [f"  shrink: kafka-chaos shrink {to_shrink}"]
     is_local = not storage.is_uri(LargeFiles.of(record.folder).home)

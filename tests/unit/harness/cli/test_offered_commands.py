@@ -219,9 +219,9 @@ def test_a_repetition_refuses_what_does_not_fit_its_run(name, flags, message, in
 
 def test_the_next_steps_of_a_run_on_kubernetes_have_its_consent(tmp_path):
     record = read_record(stored_runs.unpack("85ad0a0-invalid", tmp_path))
-    cluster = {"kubernetes": "kafka/shop", "kube_context": "staging", "allow_other_topics": True}
+    cluster = replace(record.cluster, kube_context="staging", allow_other_topics=True)
 
-    lines = console_lines(replace(record, settings={**record.settings, "cluster": cluster}))
+    lines = console_lines(replace(record, cluster=cluster))
 
     assert [offer.replace(str(record.folder), "RUN") for offer in offers_in("\n".join(lines))][
         1:
