@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 from statistics import median
 
@@ -80,14 +81,14 @@ class FaultRow:
         return self.unknown / self.runs if self.runs else 0.0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Index:
     """The data behind the page."""
 
     runs: Sequence[NightRun]
     known: KnownFindings
 
-    @property
+    @cached_property
     def nights(self) -> list[str]:
         """The campaigns on the page, oldest first."""
         return nights_of(self.runs)[-LOOKS_BACK:]

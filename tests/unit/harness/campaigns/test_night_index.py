@@ -251,3 +251,17 @@ def test_the_command_writes_the_page_again(
 
 def _kept() -> ScenarioResult:
     return ran("n", LOSS).result
+
+
+def test_the_page_reads_the_runs_a_fixed_number_of_times(tmp_path: Path, monkeypatch: Any) -> None:
+    scans = []
+
+    def nights_of(runs: Any) -> list[str]:
+        scans.append(len(runs))
+        return sorted({run.night for run in runs})
+
+    monkeypatch.setattr("harness.campaigns.nightly.index_page.nights_of", nights_of)
+
+    write_index(tmp_path, nights_before(20, LOSS), known=KnownFindings())
+
+    assert scans == [20]
