@@ -2,9 +2,7 @@
 
 import json
 import os
-import signal
 import sys
-import traceback
 from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
@@ -17,6 +15,7 @@ from harness.cli.bisect import bisect
 from harness.cli.claims import claims
 from harness.cli.commands import Command, with_flag_spellings
 from harness.cli.compare import compare
+from harness.cli.failures import report_error
 from harness.cli.file_lists import Consumed, FileListCommand, Produced
 from harness.cli.help_text import HELP_ALL
 from harness.cli.index import index
@@ -48,10 +47,9 @@ from harness.cli.options import (
 from harness.cli.process import (
     INTERRUPTED,
     error_document,
-    interrupt,
-    is_wrong_usage,
+    lost_reader,
     stoppable,
-    was_interrupted,
+    watch_process,
 )
 from harness.cli.prune import prune
 from harness.cli.report import report
@@ -67,10 +65,9 @@ from harness.configuration.skip import skipped_names
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
 from harness.core.app.queries import Queries
-from harness.core.errors import HealFailed, KafkaChaosError, NoSpace, UsageError, is_disk_full
+from harness.core.errors import HealFailed, UsageError
 from harness.core.scenario import Scenario
 from harness.core.schedule import CHECKLIST_S, Checklist
-from harness.core.secrets.passwords import without_passwords
 from harness.core.support.progress import Progress
 from harness.core.support.registry import Registry, first_sentence
 from harness.core.workload_hooks import workload_hooks
@@ -84,9 +81,6 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help", HELP_ALL]},
 )
-
-INTERNAL = 70
-
 
 _BENCHMARKS = Path(__file__).resolve().parents[2] / "tests" / "bench"
 """Present in a checkout, but not in the installed package."""
@@ -160,6 +154,7 @@ def run(
             replica_limit_mib=replica_limit_mib,
             progress=progress,
             stop=stop,
+            why_stopped=lambda: ending.message if (ending := lost_reader()) else None,
         )
 
     with stoppable(is_one_run=True) as stop:
@@ -413,43 +408,21 @@ app.command(
 def main() -> NoReturn:
     """Run the command line and map errors to exit codes. With --json, an error is a document."""
     args = with_flag_spellings(sys.argv[1:])
-    was_interrupted.clear()
     try:
-        if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-            signal.signal(signal.SIGINT, interrupt)
+        watch_process()
         console.configure_logging(os.environ.get("KAFKA_CHAOS_LOG") or "WARNING")
         code = app(args, prog_name="kafka-chaos", standalone_mode=False) or 0
     except typer.Exit as exit_:
         code = exit_.exit_code
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 (the outermost frame)
-        code, kind, message = _report(error)
+        ending = report_error(error)
+        code = ending.exit_code
         if "--json" in args:
-            typer.echo(canonical_json(error_document(kind, message, code)), nl=False)
+            typer.echo(canonical_json(error_document(ending)), nl=False)
+    if ending_of_reader := lost_reader():
+        console.say(ending_of_reader.message)
+        code = code if code == HealFailed.exit_code else ending_of_reader.exit_code
     sys.exit(code)
-
-
-def _report(error: BaseException) -> tuple[int, str, str]:
-    """Print an error, and return its exit code, its kind and its message."""
-    if was_interrupted.is_set() and not isinstance(error, HealFailed):
-        # Py4J and other libraries turn the interruption into errors of their own.
-        error = KeyboardInterrupt()
-    elif is_disk_full(error) and not isinstance(error, KafkaChaosError):
-        where = f" at {name}" if (name := getattr(error, "filename", None)) else ""
-        error = NoSpace(f"A disk is full{where}: free some space, and repeat the command.")
-    if isinstance(error, KafkaChaosError):
-        # A message about a malformed file or flag quotes it.
-        message = without_passwords(str(error))
-        console.say(f"{type(error).__name__}: {message}")
-        return error.exit_code, type(error).__name__, message
-    if isinstance(error, typer.Abort | KeyboardInterrupt):
-        console.say("Interrupted.")
-        return INTERRUPTED, "Interrupted", "Interrupted."
-    if is_wrong_usage(error):
-        parser_error: Any = error
-        return UsageError.exit_code, UsageError.__name__, parser_error.format_message()
-    console.say("".join(traceback.format_exception(error)).rstrip())
-    console.say(f"Internal error in kafka-chaos ({type(error).__name__}): please report it.")
-    return INTERNAL, "InternalError", f"{type(error).__name__}: {error}"
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import secrets
 import sys
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime
@@ -78,6 +78,7 @@ class Runner:
         replica_limit_mib: the replica logs are not copied if their total size exceeds this. By
             default it depends on the free disk space.
         stop: set to end early: the load stops, faults are healed and the history is sealed.
+        why_stopped: returns a sentence for the run's reasons, if `stop` was not set by the user.
         deadline_s: when the run must have ended, on the monotonic clock. Steps that no longer fit
             are skipped. If it is still not over soon afterwards, it is stopped.
     """
@@ -89,6 +90,7 @@ class Runner:
     replica_limit_mib: int | None = None
     progress: Progress = field(default_factory=Progress)
     stop: threading.Event = field(default_factory=threading.Event)
+    why_stopped: Callable[[], str | None] = lambda: None
     pool: ClusterPool = field(default_factory=ClusterPool)
     deadline_s: float = math.inf
     folder: Path | None = None
@@ -157,6 +159,7 @@ class Runner:
     def _abort(self, run_dir: RunDir, error: BaseException) -> None:
         if isinstance(error, KafkaChaosError):
             self._reasons.append(str(error))
+        self._reasons += filter(None, [self.why_stopped()])
         # `verify` seals a run that had no room for it.
         with suppress(OSError):
             run_dir.update(
@@ -173,7 +176,8 @@ class Runner:
         if is_overdue:
             self._reasons.append("The campaign's budget ended before the run did.")
         elif stopped:
-            self._reasons.append("The run was interrupted before its plan was carried out.")
+            interrupted = "The run was interrupted before its plan was carried out."
+            self._reasons += filter(None, (interrupted, self.why_stopped()))
         elif self._ended_early:
             self._reasons.append("The run was ended before its plan was carried out.")
         run_dir.update(

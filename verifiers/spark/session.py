@@ -144,7 +144,11 @@ def archive_of(java: Path) -> Path:
 
 def archive_options(java: Path) -> list[str]:
     """Return the JVM options that enable the class archive, if it exists."""
-    archive = archive_of(java)
+    try:
+        archive = archive_of(java)
+    except EnvironmentBroken:
+        # Spark only starts more slowly without a cache folder.
+        return []
     return [f'"-XX:SharedArchiveFile={archive}"'] if archive.is_file() else []
 
 
