@@ -4,9 +4,10 @@ from pathlib import Path
 from typing import Any, Literal
 
 from harness.cli.settings import setting_for
-from harness.cli.single_values import COMMANDS, are_templates, are_words
+from harness.cli.single_values import COMMANDS, are_templates
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.parsers.command_words import are_words
 
 FileKind = Literal["scenario", "night", "compose", "kubernetes", "known"]
 

@@ -5,6 +5,7 @@ from typing import Any
 
 from harness.app_records.templates import stored_header
 from harness.configuration.descriptions import hide_fault_passwords
+from harness.configuration.stage_spellings import spelled_stages
 from harness.core.app.stages import stored_stages
 from harness.core.secrets.commands import hide_passwords
 
@@ -24,7 +25,7 @@ def hidden(name: str, value: Any) -> Any:  # noqa: ANN401 (any setting's value)
         has_commands = isinstance(parameters, Mapping) and "breaks" in parameters
         return _in_description(value) if has_commands else value
     if name == "stages" and value is not None:
-        return stored_stages(value)
+        return stored_stages(spelled_stages(value))
     if name in HEADER_FLAGS and isinstance(value, list | tuple):
         return type(value)(hidden(name, each) for each in value)
     if not isinstance(value, str):

@@ -40,6 +40,8 @@ _KAFKA_KEYS: Mapping[str, Callable[[Any], object]] = {
     "topic_config": lambda pairs: parse_topic_config(split_topic_config(pairs)[1]),
 }
 """These check the keys of a setting, so that a mistake in a file is reported with its line."""
+_KEYWORDS = {"app_lanes": ["auto"], "app_endpoint": ["auto"]}
+"""The choices of the settings that also take other values."""
 
 
 def read_flags(flags: Mapping[str, Any]) -> RunSettings:
@@ -91,7 +93,9 @@ def spelled(setting: Setting, text: str) -> str:
         return re.sub(r"^[vV](?=\d)", "", text.strip())
     if setting.name == "workload":
         return "all" if text.lower() == "all" else registered_spelling(text, WORKLOADS)
-    return matching_choice(text, choices_of(setting.type))
+    if setting.name == "app_cases":
+        return text.lower()
+    return matching_choice(text, _KEYWORDS.get(setting.name) or choices_of(setting.type))
 
 
 def pair(flag: str, text: str) -> tuple[str, str]:

@@ -10,7 +10,7 @@ from harness.core.errors import UsageError
 def skipped_names(*lists: str | Iterable[str] | None) -> tuple[str, ...]:
     """Return the sorted names in some lists, which may be comma-separated. Raises UsageError."""
     text = ",".join(each if isinstance(each, str) else ",".join(each or ()) for each in lists)
-    names = {word.strip().replace("_", "-") for word in text.split(",")} - {""}
+    names = {word.strip().lower().replace("_", "-") for word in text.split(",")} - {""}
     for name in sorted(name for name in names if name not in CASES):
         # Imported here because the checkers import PySpark.
         from verifiers.checks.checker import CHECKERS

@@ -1,6 +1,5 @@
 """Sealing: converts the clients' raw files to the Parquet datasets that the verifier reads."""
 
-import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -13,6 +12,7 @@ import pyarrow.parquet as pq
 
 from harness.core.errors import HistoryUnreadable
 from harness.core.op import OpType, value_of
+from harness.core.support.input_limits import decode_json
 from harness.history.format import (
     EVENT_SCHEMA,
     NO_OUTCOME,
@@ -408,7 +408,7 @@ def _sealed_rows(path: Path, dataset: Dataset) -> int:
 
 def _read_json(path: Path) -> Any:  # noqa: ANN401 - JSON may be anything
     try:
-        return json.loads(path.read_text())
+        return decode_json(path.read_text())
     except (OSError, ValueError) as error:
         raise HistoryUnreadable(
             f"{path} cannot be read as JSON ({error}): restore it from where the run was made."

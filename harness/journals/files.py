@@ -1,12 +1,12 @@
 """Describes a file of the run folder once, for its writer and all its readers."""
 
-import json
 from collections.abc import Iterable
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Generic, TypeVar
 
+from harness.core.support.input_limits import decode_json
 from harness.journals.parsing import as_unreadable, parse
 from harness.journals.records import as_json
 from harness.journals.run_dir import Journal, canonical_json, read_lines, write_atomically
@@ -57,8 +57,8 @@ class LinesFile(Generic[R]):
         records, unreadable = [], 0
         for line in path.read_text(encoding="utf-8", errors="replace").split("\n"):
             try:
-                records += self._records_of(json.loads(line)) if line.strip() else []
-            except (ValueError, RecursionError):
+                records += self._records_of(decode_json(line)) if line.strip() else []
+            except ValueError:
                 unreadable += 1
         if unreadable:
             were = "line was" if unreadable == 1 else "lines were"
@@ -97,4 +97,4 @@ class JsonFile(Generic[R]):
         if not path.is_file():
             return None
         with as_unreadable(f"{path} {self.problem}"):
-            return parse(self.type, json.loads(path.read_text(encoding="utf-8")))
+            return parse(self.type, decode_json(path.read_text(encoding="utf-8")))

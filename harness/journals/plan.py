@@ -1,11 +1,11 @@
 """The plan of a run, plan.json."""
 
-import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from harness.core.support.input_limits import decode_json
 from harness.journals.parsing import as_unreadable, parse
 from harness.journals.records import optional
 from harness.journals.run_dir import SCHEMA
@@ -56,7 +56,7 @@ class _PlannedSteps:
 def read_plan_document(run_dir: Path) -> object:
     """Return plan.json as JSON data, or raise HistoryUnreadable."""
     with as_unreadable(f"{PLAN} cannot be read"):
-        return json.loads((run_dir / PLAN).read_text(encoding="utf-8"))
+        return decode_json((run_dir / PLAN).read_text(encoding="utf-8"))
 
 
 def patterns_by_fault(run_dir: Path) -> dict[str, str]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Generic, TypedDict, TypeVar, Unpack
 
 from harness.core.errors import HistoryUnreadable, UsageError
+from harness.core.support.input_limits import decode_json
 from harness.journals.records import as_json
 
 SCHEMA = 1
@@ -152,7 +153,7 @@ class RunDir:
         """Merge fields into run.json, atomically."""
         path = self.path / "run.json"
         with _UPDATING:
-            document = json.loads(path.read_text(encoding="utf-8")) if path.exists() else {}
+            document = decode_json(path.read_text(encoding="utf-8")) if path.exists() else {}
             write_atomically(path, canonical_json({**document, **as_json(fields)}))
 
     def meta(self) -> dict[str, Any]:
@@ -185,8 +186,8 @@ class RunDir:
 def read_object(path: Path) -> dict[str, Any]:
     """Return the JSON object in a file; raise HistoryUnreadable if it is missing or corrupt."""
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
-    except (OSError, ValueError, RecursionError) as error:
+        document = decode_json(path.read_text(encoding="utf-8"))
+    except (OSError, ValueError) as error:
         raise HistoryUnreadable(
             f"{path} cannot be read as JSON ({error}): restore it, or run again."
         ) from error
@@ -206,7 +207,7 @@ def read_lines(path: Path) -> Iterator[dict[str, Any]]:
     with path.open(encoding="utf-8", errors="replace") as file:
         for number, line in enumerate(file, start=1):
             try:
-                document = json.loads(line)
+                document = decode_json(line)
             except json.JSONDecodeError as error:
                 if not line.endswith("\n"):
                     return

@@ -1,6 +1,5 @@
 """Connecting to the Docker engine, and finding out which engine the user selected."""
 
-import json
 import os
 import pwd
 import re
@@ -15,6 +14,7 @@ import docker.errors
 import requests
 
 from harness.core.errors import EnvironmentBroken
+from harness.core.support.input_limits import decode_json
 
 ENGINE_ERRORS = (docker.errors.DockerException, requests.exceptions.RequestException)
 """What the Docker SDK raises when a request fails or the engine is unreachable."""
@@ -53,7 +53,7 @@ def other_engine() -> str | None:
             folders.append(Path(pwd.getpwnam(user).pw_dir) / ".docker")
     for config in (folder / "config.json" for folder in folders):
         with suppress(OSError, ValueError, AttributeError):
-            context = json.loads(config.read_bytes()).get("currentContext")
+            context = decode_json(config.read_bytes()).get("currentContext")
             if context and context != "default":
                 return f"The context {context} in {config}"
     return None

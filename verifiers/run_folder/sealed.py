@@ -1,6 +1,5 @@
 """The files and size of a sealed history, read from its Parquet footers."""
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -11,6 +10,7 @@ import pyarrow.compute as pc
 import pyarrow.parquet as pq
 
 from harness.core.errors import HistoryUnreadable
+from harness.core.support.input_limits import decode_json
 from harness.history.seal import INVENTORY
 from harness.journals.clients import settings_files
 from harness.journals.parsing import as_unreadable
@@ -77,7 +77,7 @@ def _inventory(path: Path) -> Mapping[str, Mapping[str, Any]] | None:
         return None
     advice = "restore the file, or seal the raw history again"
     with as_unreadable(f"{path} is not a valid inventory", advice):
-        entries = json.loads(path.read_text(encoding="utf-8"))
+        entries = decode_json(path.read_text(encoding="utf-8"))
         return None if any(isinstance(entry, int) for entry in entries.values()) else entries
 
 

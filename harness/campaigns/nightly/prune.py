@@ -1,6 +1,5 @@
 """Prune the folders of passing runs down to the files that are read later."""
 
-import json
 import os
 import shutil
 from collections import defaultdict
@@ -12,6 +11,7 @@ from typing import Any
 
 from harness.campaigns.shared.campaign import runs_in
 from harness.core.errors import HistoryUnreadable
+from harness.core.support.input_limits import decode_json
 from harness.core.verdict import Verdict
 from harness.host.owner import is_owned
 from harness.journals.run_dir import RunDir
@@ -233,7 +233,7 @@ def _size_bytes(path: Path) -> int:
 def _read(path: Path) -> dict[str, Any]:
     """Return the JSON object in a file, or {} if it is missing or corrupt."""
     try:
-        document = json.loads(path.read_text(encoding="utf-8"))
+        document = decode_json(path.read_text(encoding="utf-8"))
     except (OSError, ValueError):
         return {}
     return document if isinstance(document, dict) else {}

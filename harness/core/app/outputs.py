@@ -43,8 +43,8 @@ def rule_text(rule: Sequence[Sequence[str]]) -> str:
 def parse_rule(text: str, outputs: Sequence[str]) -> OutputRule:
     """Parse `--app-require`, or raise UsageError. A topic's name takes priority over a keyword."""
     keywords = {"all": tuple((name,) for name in outputs), "any": (tuple(outputs),)}
-    if text in keywords and text not in outputs:
-        return keywords[text]
+    if text.lower() in keywords and text not in outputs:
+        return keywords[text.lower()]
 
     def output(word: str) -> str:
         name = word if word in outputs else f"({word})"

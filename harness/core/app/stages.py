@@ -10,6 +10,7 @@ from typing import Any, Literal, get_args
 from harness.core.app.outputs import DUMP, ENDPOINT, FEED
 from harness.core.errors import UsageError
 from harness.core.secrets.commands import hide_passwords
+from harness.core.support.input_limits import MAX_NESTING, decode_json, nesting
 
 Guarantee = Literal["at-least-once", "exactly-once", "at-most-once"]
 
@@ -34,23 +35,28 @@ class Stage:
     guarantee: Guarantee
 
 
-def stored_stages(given: object) -> str:
-    """Return a mapping of stages, or its JSON, as JSON without passwords. Raises UsageError."""
+def settings_by_stage(given: object) -> dict[str, Mapping[object, object]]:
+    """Return a mapping of stages, given as such or as JSON. Raises UsageError."""
+    stages: Any
     try:
-        stages = json.loads(given) if isinstance(given, str) else given
+        stages = decode_json(given) if isinstance(given, str) else given
     except ValueError:
         stages = None
-    if not isinstance(stages, Mapping) or {isinstance(s, Mapping) for s in stages.values()} != {
-        True
-    }:
+    is_mapping = isinstance(stages, Mapping) and stages and nesting(stages) <= MAX_NESTING
+    if not (is_mapping and all(isinstance(own, Mapping) for own in stages.values())):
         raise UsageError(
             "stages must map the name of each stage to its settings, as in {billing: {command: "
             "./billing, input: orders, output: invoices}}. A flag takes that as JSON."
         )
+    return {str(name): own for name, own in stages.items()}
+
+
+def stored_stages(given: object) -> str:
+    """Return a mapping of stages, or its JSON, as JSON without passwords. Raises UsageError."""
     return json.dumps(
         {
-            str(name): {str(key): _stored(key, value) for key, value in own.items()}
-            for name, own in stages.items()
+            name: {str(key): _stored(key, value) for key, value in own.items()}
+            for name, own in settings_by_stage(given).items()
         },
         default=str,
         ensure_ascii=False,

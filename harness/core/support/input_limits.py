@@ -4,8 +4,10 @@ Each limit is far above real use. Without it, a mistyped value or a malformed fi
 the stack, the memory or the user's patience. docs/reference/cli.md lists the limits.
 """
 
+import json
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from harness.core.errors import UsageError
 
@@ -69,6 +71,14 @@ def read_limited(path: Path, *, what: str, max_bytes: int = MAX_SETTINGS_FILE_BY
     if len(content) > max_bytes:
         raise UsageError(f"The {what} {path} is larger than the limit of {max_bytes // MIB} MiB.")
     return content
+
+
+def decode_json(text: str | bytes) -> Any:  # noqa: ANN401 (JSON may be anything)
+    """As `json.loads`, but a document that would exhaust the stack is malformed too."""
+    try:
+        return json.loads(text)
+    except RecursionError:
+        raise json.JSONDecodeError("Nested too deeply", "", 0) from None
 
 
 def nesting(value: object) -> int:

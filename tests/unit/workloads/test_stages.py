@@ -55,7 +55,7 @@ def test_a_stage_can_take_the_feed():
         ({"output": "dump,orders"}, {}, "form a cycle"),
         ({"outputs": "x"}, {}, "has no setting outputs"),
         ({"service": "store"}, {}, "either a command or a service"),
-        ({"command": ["./store"]}, {}, "as one string"),
+        ({"command": ["./store", "./shop"]}, {}, "as one string"),
         ({"command": None, "service": "store"}, {}, "add --compose FILE"),
         ({"command": "docker run store"}, {}, "A stage ends in"),
         ({"input": ""}, {}, "needs an input"),

@@ -14,6 +14,7 @@ from harness.core.errors import UsageError
 from harness.core.settings.record import RunSettings
 from harness.core.support import input_limits as limits
 from harness.security.client_properties import read_client_properties
+from tests import stored_runs
 from tests.documented import ROOT
 
 ALIAS_BOMB = "a0: &a0 [x, x]\n" + "".join(
@@ -174,3 +175,48 @@ def test_the_docs_state_the_limits():
     }
 
     assert {str(value) for value in (*stated, *limits.MAX_BY_FIELD.values())} <= numbers
+
+
+DEEP = "[" * 5000 + "]" * 5000
+PROGRAM = ("--app", "./billing", "--app-input", "orders", "--app-output", "invoices")
+
+
+@pytest.mark.parametrize(
+    "flags",
+    [
+        ("--stages", DEEP),
+        ("--stages", '{"a": {"command": "a", "output": "y", "input": ' + DEEP[4900:-4900] + "}}"),
+        ("--compose", DEEP),
+        *((*PROGRAM, "--app-schema", f"deep.{kind}") for kind in ("avsc", "json", "yaml")),
+        *((flag, "deep.yaml") for flag in ("--plan", "--compose")),
+        ("deep.yaml",),
+    ],
+    ids=lambda flags: " ".join(flags[-2:])[:24],
+)
+def test_deeply_nested_input_is_rejected(invoke, flags):
+    for kind in ("avsc", "json", "yaml"):
+        Path(f"deep.{kind}").write_text(DEEP)
+
+    assert invoke("validate", *flags)[0] == 2
+
+
+@pytest.mark.parametrize(
+    "file",
+    ["run.json", "plan.json", "lanes.json", "verdict.json", "faults.jsonl", "timeline.jsonl"],
+)
+def test_a_deeply_nested_file_of_a_run_is_damaged_like_any_other(invoke, file, tmp_path):
+    run = str(stored_runs.unpack(stored_runs.PIPELINE, tmp_path))
+    commands = [
+        ("report", run),
+        ("compare", run, run),
+        ("prune", "--store", ".", "--dry-run", "--older", "1s"),
+    ]
+
+    def exit_codes(text):
+        Path(run, file).write_text(f"{text}\n")
+        return [invoke(*words)[0] for words in commands]
+
+    codes = exit_codes(DEEP)
+
+    assert codes == exit_codes("{{")
+    assert 70 not in codes
