@@ -17,7 +17,7 @@ from harness.configuration.descriptions import read_plan
 from harness.configuration.secret_flags import HEADER_FLAGS, SECRET_FLAGS, hidden
 from harness.configuration.setting_fields import read_fields
 from harness.configuration.setting_text import BY_FIELD, BY_NAME, read_flags
-from harness.configuration.stored_run import CASE_FIELDS, CONSENT_FIELDS, repeated
+from harness.configuration.stored_run import CONSENT_FIELDS, PROGRAM_FIELDS, repeated
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.schedule import Mix
@@ -168,7 +168,7 @@ def _stored_experiment(path: Path, values: _Values, *, subject: str) -> tuple[Sc
 
     sources = {name: values["ctx"].get_parameter_source(name) for name in _RUN_PARAMETERS}
     typed = [name for name, source in sources.items() if source and source.name == "COMMANDLINE"]
-    accepted = [*_CONSENT, *(name for name in (*CASE_FIELDS, "skip") if name in typed)]
+    accepted = [*_CONSENT, *(name for name in (*PROGRAM_FIELDS, "skip") if name in typed)]
     supplied = {n: placeholders_in(str(values[n])) for n in typed if n not in accepted}
     reject([name for name in supplied if not supplied[name]])
     scenario, seed = repeated(RunDir.open(path), read_flags({n: values[n] for n in accepted}))

@@ -22,8 +22,8 @@ from harness.journals.run_info import RunInfo, salvage_info
 _LOG = logging.getLogger(__name__)
 
 CONSENT_FIELDS = ("kube_context", "allow_other_topics")
-CASE_FIELDS = ("app_cases", "app_stage", "app_lanes")
-"""A repetition may change which cases it tries, and where. Reports offer such commands."""
+PROGRAM_FIELDS = ("app_cases", "app_stage", "app_lanes", "app_unguarded")
+"""A repetition may change which cases it tries and where, and permit unguarded commands."""
 
 
 def stored_settings(run_dir: RunDir) -> RunSettings:
@@ -47,7 +47,7 @@ def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenari
     """Return the scenario and seed of a stored run, without executing any of its commands.
 
     The scenario has the steps of the run's plan. Of the `given` settings, `app_cases` replaces
-    these, the other `CASE_FIELDS` replace the run's, and `skip` adds to the run's.
+    these, the other `PROGRAM_FIELDS` replace the run's, and `skip` adds to the run's.
     `CONSENT_FIELDS` are never taken from the folder.
     """
     run, _ = salvage_info(run_dir.meta())
@@ -58,7 +58,7 @@ def repeated(run_dir: RunDir, given: RunSettings | None = None) -> tuple[Scenari
     if settings.has("kubernetes"):
         settings |= given.only(*CONSENT_FIELDS)
     settings = settings.replace(skip=skipped_names(settings.get("skip"), given.get("skip")))
-    settings |= given.only(*CASE_FIELDS)
+    settings |= given.only(*PROGRAM_FIELDS)
     if given.has("app_cases"):
         unplanned = settings.without(*SCHEDULE_FIELDS, "steps", "duration_s")
         return build_scenario(unplanned.replace(scenario=APP_SCENARIO)), run.seed

@@ -244,3 +244,11 @@ def test_only_the_chosen_stages_have_planned_faults(stage, kills):
     names = [step.case.name for step in run_of(scenario)._possible_steps(1)]
 
     assert sorted(names) == [*["kill-after-commit"] * kills, "rolling-restart"]
+
+
+def test_a_repetition_may_permit_unguarded_commands(invoke, started, tmp_path):
+    folder = moved_here(stored_runs.LOST_ORDERS, tmp_path).path
+
+    invoke("run", "--again", str(folder), "--app-unguarded", "--trust")
+
+    assert [each.workload.app_unguarded for each in started] == [True]
