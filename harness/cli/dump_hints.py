@@ -169,7 +169,7 @@ def dump_command(
 
     The program under test is often named after its database, so its image must be the product.
     """
-    product = _product(name, service)
+    product = product_of(name, service)
     pattern = "(^| )({})(-stack)?(-server)?( |$)" if is_program else "{}"
     build = next(
         (_DUMPS[each] for each in _DUMPS if re.search(pattern.format(each), product)), None
@@ -203,14 +203,14 @@ def used_database(program: Service, hosts: Collection[str]) -> str:
 
 def may_store(name: str, service: Service) -> bool:
     """Return whether a service without a known dump may be a database."""
-    return not _TOOL.search(_product(name, service))
+    return not _TOOL.search(product_of(name, service))
 
 
 def _filled(template: str, **values: str) -> str:
     return re.sub(r"\{(\w+)\}", lambda match: values[match[1]], template)
 
 
-def _product(name: str, service: Service) -> str:
+def product_of(name: str, service: Service) -> str:
     """Return the last part of the name of the image, or of the one that it is built from."""
     images = [service.get("image")]
     if build := service.get("build"):

@@ -32,6 +32,14 @@ def init(
             help="The service to test, or the stages of a pipeline. Default: those that use Kafka.",
         ),
     ] = None,
+    compose_cluster: Annotated[
+        str | None,
+        typer.Option(
+            "--compose-cluster",
+            metavar="SERVICE",
+            help="A broker of the cluster to use. Default: the cluster that the programs name.",
+        ),
+    ] = None,
     app: Annotated[
         str | None,
         typer.Option("--app", metavar="COMMAND", help="Instead, the command of your program."),
@@ -45,8 +53,10 @@ def init(
 ) -> None:
     """Write a scenario file for your program, a CI recipe, a night file, or a Kubernetes Role."""
     from harness.cli.night_file import TEMPLATE, write_template
-    from harness.cli.service_scenario import pipeline_scenario
+    from harness.cli.service_scenario import compose_scenario
 
+    if compose_cluster and not compose:
+        raise UsageError("--compose-cluster names a broker of a Compose file: add --compose FILE.")
     has_others = compose or app_service or kubernetes or agent_image or agent_namespace
     if (ci and (file or app or has_others)) or (app is not None and has_others):
         raise UsageError("`init` writes one thing at a time: give only --ci, or only --app.")
@@ -77,7 +87,9 @@ def init(
     if not compose:
         raise UsageError("--app-service names a service of a Compose file: add --compose FILE.")
     names = list(dict.fromkeys(filter(None, map(str.strip, (app_service or "").split(",")))))
-    _write_scenario(file, partial(pipeline_scenario, compose, names), context)
+    _write_scenario(
+        file, partial(compose_scenario, compose, names, cluster=compose_cluster), context
+    )
 
 
 def _command_scenario(command: str) -> str:

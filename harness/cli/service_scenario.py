@@ -2,7 +2,6 @@
 
 import json
 import os
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -14,137 +13,144 @@ import yaml
 
 from harness.app_records.schema_files import files_below
 from harness.cli.dump_hints import dump_command, may_store, used_database
+from harness.cli.program_hints import ComposeSurvey
 from harness.cli.scenario_file import FILL_IN
+from harness.cli.topic_hints import Role, TopicHint, topic_hints
 from harness.cluster.docker.compose_files.app_service import AppService, instance_service
-from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file
+from harness.cluster.docker.compose_files.read import ComposeFile, read_compose_file, read_document
+from harness.cluster.docker.compose_files.roles import kafka_services
 from harness.cluster.docker.compose_files.service_urls import is_registry, urls_in
 from harness.cluster.docker.compose_files.services import (
-    Service,
     Services,
     host_names,
     is_own_address,
     services_at,
 )
 from harness.core.errors import UsageError
-from harness.core.secrets.passwords import is_secret_name
+from harness.core.secrets.passwords import without_passwords
 
 _GUESS = "guess:"
-_ROLES = {
-    "dead letters": r"dl[qt]|dead(letters?)?|errors?",
-    "retries": r"retry|retries",
-    "input": r"input|inbound|incoming|source|src|consumer?|requests?",
-    "output": r"output|outbound|outgoing|sink|target|dest(ination)?|producer?|results?",
-}
-"""Words in the name of a variable with a topic."""
-_DIRECTION = re.compile(r"(?:^|topics?_|kafka_)(in|out)(?:_topics?(?:_name)?)?$")
-"""Elsewhere these words belong to the topic's meaning, as in PAID_IN_FULL and CHECK_OUT."""
-_NO_TOPIC = re.compile(r"(?i)(prefix|suffix|pattern|group(_id)?|strategy|policy|retention\w*)$")
-_TOPICS = re.compile(r"(?!\d+$|true$|false$)[^\W_][\w.-]*(, ?[^\W_][\w.-]*)*", re.ASCII)
 
 
-def service_scenario(paths: Sequence[Path], name: str, destination: Path) -> str:
-    """Return the file's text, or raise UsageError. It has no variable that may be a secret."""
-    file, folder = _read(paths, [name]), destination.parent
-    if undeclared := [other for other, naming in file.undeclared.items() if name in naming]:
-        file = _read(paths, [name], undeclared)
-    services, files = file.other_services, [_relative(path, folder) for path in paths]
+def compose_scenario(
+    paths: Sequence[Path], names: Sequence[str], destination: Path, cluster: str | None = None
+) -> str:
+    """Return the file's text, or raise UsageError. It has no variable that may be a secret.
+
+    Several `names` are the stages of a pipeline. Without any, the programs that use Kafka are.
+    """
+    survey = ComposeSurvey(read_document(paths, [*names, *filter(None, [cluster])]))
+    names = names or survey.programs(cluster)
+    survey.require_programs(names)
+    cluster, folder = survey.cluster_of(names, cluster), destination.parent
+    file, cluster_lines = _cluster(paths, names, cluster, survey)
+    files = [_relative(path, folder) for path in paths]
+    guide = (
+        "pipelines.md describes the stages" if names[1:] else "services.md describes all settings"
+    )
     lines = [
         f"# Replace each {FILL_IN}, and check each guess. A line that is a comment is optional.",
-        "# docs/guides/services.md describes all settings.",
+        f"# docs/guides/{guide}.",
         _line("compose", files if files[1:] else files[0]),
-        _line("app-service", name),
+        *([] if names[1:] else [_line("app-service", names[0])]),
+        *cluster_lines,
+        "",
+        *(_stages(names, file, folder) if names[1:] else _program(names[0], file, folder)),
+        "",
     ]
+    return "\n".join(lines)
+
+
+def _cluster(
+    paths: Sequence[Path], names: Sequence[str], cluster: str | None, survey: ComposeSurvey
+) -> tuple[ComposeFile, list[str]]:
+    """Return the services that the run would start, and the settings for its cluster."""
+    lines = [_line("compose-cluster", cluster, "the file has several clusters")] if cluster else []
+    try:
+        file = _read(paths, names, cluster)
+        undeclared = [other for other, naming in file.undeclared.items() if {*names} & {*naming}]
+        file = _read(paths, names, cluster, undeclared) if undeclared else file
+    except UsageError as error:
+        # Its remedy may be a setting of the run, which `init` does not take as a flag.
+        lines += [
+            "# A run would refuse the Compose file. You can add a flag to this file as a setting:",
+            f"# {' '.join(without_passwords(str(error)).split())}",
+        ]
+        document = {"services": survey.needed_by(names)}
+        return ComposeFile(paths=tuple(paths), document=document, nodes=()), lines
     if file.replaced:
         lines.append(_line("brokers", 3, "built-in brokers, so that failover is tested"))
     if undeclared:
-        reason = f"{_GUESS} {name} names these, but not in depends_on"
+        subject = "a stage" if names[1:] else names[0]
+        reason = f"{_GUESS} {subject} names these, but not in depends_on"
         lines.append(_line("compose-service", undeclared, reason))
     lines += [
         f"# Not started: {other}, which {' and '.join(naming)} may need. Add it to compose-service."
         for other, naming in file.undeclared.items()
     ]
-    return "\n".join([*lines, "", *_inputs(name, services, folder), "", *_outputs(name, file), ""])
+    return file, lines
 
 
-def pipeline_scenario(paths: Sequence[Path], names: Sequence[str], destination: Path) -> str:
-    """As `service_scenario`, with a stage for each name or else each service that uses Kafka."""
-    names = names or _kafka_users(_read(paths, []))
-    if len(names) == 1:
-        return service_scenario(paths, names[0], destination)
-    file, folder = _read(paths, names), destination.parent
-    services, files = file.other_services, [_relative(path, folder) for path in paths]
-    lines = [
-        f"# Replace each {FILL_IN}, and check each guess. A line that is a comment is optional.",
-        "# docs/guides/pipelines.md describes the stages.",
-        _line("compose", files if files[1:] else files[0]),
-        *[_line("brokers", 3, "built-in brokers, so that failover is tested")]
-        * bool(file.replaced),
-        "",
-        "# Remove a service that only produces, because the run sends the inputs.",
-        "# The output of a stage may be dump or endpoint, with the setting for it below.",
-        "stages:",
-    ]
-    for name in names:
-        own = [
-            _line("service", name),
-            _topic_line("input", services[name], "input", "the topics that it reads"),
-            _topic_line("output", services[name], "output", "its topics, with any dead letters"),
-        ]
-        lines += [f"  {json.dumps(name)}:", *(f"    {line}" for line in own)]
-    first = min(names, key=lambda name: _is_downstream(name, names, services))
-    hints = (line for name in names for line in _outputs(name, file) if line.startswith("# app-"))
-    guarantee = _line("guarantee", "at-least-once", f"{_GUESS} for the whole path")
-    records = (line for line in _inputs(first, services, folder) if "app-input" not in line)
-    return "\n".join([*lines, "", *records, "", *dict.fromkeys(hints), guarantee, ""])
-
-
-def _kafka_users(file: ComposeFile) -> list[str]:
-    """Return the services that are built here or name topics, and are no job or registry."""
-    services = {**file.other_services, **file.skipped_services}
-    jobs = {
-        name
-        for service in services.values()
-        for name, own in (service.get("depends_on") or {}).items()
-        if "completed" in own["condition"]
-    }
-    brokers = {node.service for node in file.nodes}
-
-    def uses_kafka(service: Service) -> bool:
-        text = " ".join(map(str, (service.get("environment") or {}).values()))
-        named = {*(service.get("depends_on") or {}), *re.findall(r"([\w.-]+):\d+", text)}
-        return bool(_topics(service) or (service.get("build") and named & brokers))
-
-    names = [
-        n for n, s in services.items() if uses_kafka(s) and not (n in jobs or is_registry(n, s))
-    ]
-    if not names:
-        raise UsageError("No service of the file seems to use Kafka: name it with --app-service.")
-    return names
-
-
-def _is_downstream(name: str, names: Sequence[str], services: Services) -> bool:
-    def topics(service: str, role: str) -> set[str]:
-        return {t for v, own in _topics(services[service]).items() if _role(v) == role for t in own}
-
-    return any(topics(name, "input") & topics(other, "output") for other in names)
-
-
-def _read(paths: Sequence[Path], names: Sequence[str], extra: Sequence[str] = ()) -> ComposeFile:
+def _read(
+    paths: Sequence[Path], names: Sequence[str], cluster: str | None, extra: Sequence[str] = ()
+) -> ComposeFile:
     """Keep the file's own brokers if they can fail over, or cannot be replaced."""
-    app = names and AppService(names[0], 1, others=tuple((name, 1) for name in names[1:]))
-    read = partial(read_compose_file, *paths, app=app or None, extra_services=extra)
+    app = AppService(names[0], 1, others=tuple((name, 1) for name in names[1:]))
+    read = partial(read_compose_file, *paths, cluster=cluster, app=app, extra_services=extra)
     try:
         own = read()
     except UsageError:
+        with suppress(UsageError):
+            return read(replaces_kafka=True)
+        if kafka_services(read_document(paths, names)):
+            raise
         return read(replaces_kafka=True)
     with suppress(UsageError):
         return own if own.brokers >= 3 else read(replaces_kafka=True)
     return own
 
 
+def _program(name: str, file: ComposeFile, folder: Path) -> Iterator[str]:
+    hints = _hints(name, file)
+    yield _topic_line("app-input", hints, "input", "the topics that it reads")
+    yield from _inputs(name, file.other_services, folder)
+    yield ""
+    yield "# Give every place that it writes to, and remove the others."
+    yield _topic_line("app-output", hints, "output", "its topics, with any dead letters")
+    yield from _outputs(name, file, [name])
+    yield _line("guarantee", "at-least-once", f"{_GUESS} or exactly-once")
+
+
+def _stages(names: Sequence[str], file: ComposeFile, folder: Path) -> Iterator[str]:
+    hints = {name: _hints(name, file) for name in names}
+    yield "# Remove a service that only produces, because the run sends the inputs."
+    yield "# The output of a stage may be dump or endpoint, with the setting for it below."
+    yield "stages:"
+    for name in names:
+        own = [
+            _line("service", name),
+            _topic_line("input", hints[name], "input", "the topics that it reads"),
+            _topic_line("output", hints[name], "output", "its topics, with any dead letters"),
+        ]
+        yield from (f"  {json.dumps(name)}:", *(f"    {line}" for line in own))
+    written = {topic for own in hints.values() for topic in _topics(own, "output")}
+    first = min(names, key=lambda name: not written.isdisjoint(_topics(hints[name], "input")))
+    yield ""
+    yield from _inputs(first, file.other_services, folder)
+    yield ""
+    outputs = [line for name in names for line in _outputs(name, file, names)]
+    for name in names:
+        is_dumped = any(f"-T {instance_service(name, 0)} " in line for line in outputs)
+        if not (is_dumped or _topics(hints[name], "output")):
+            dump = f"docker compose exec -T {instance_service(name, 0)} {FILL_IN}"
+            reason = f"{_GUESS} if {name} stores its results itself; give it instances: 1"
+            yield "# " + _line("app-dump", dump, reason)
+    yield from dict.fromkeys(outputs)
+    yield _line("guarantee", "at-least-once", f"{_GUESS} for the whole path")
+
+
 def _inputs(name: str, services: Services, folder: Path) -> Iterator[str]:
     service = services[name]
-    yield _topic_line("app-input", service, "input", "the topics that it reads")
     ports = [
         *(port["target"] for port in service.get("ports") or []),
         *(service.get("expose") or []),
@@ -166,15 +172,14 @@ def _inputs(name: str, services: Services, folder: Path) -> Iterator[str]:
         yield _line("app-registry", registry, f"{_GUESS} from its name or image")
 
 
-def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
+def _outputs(name: str, file: ComposeFile, programs: Sequence[str]) -> Iterator[str]:
+    """Yield the optional lines for the places besides topics that one of the programs writes to."""
     services = {**file.other_services, **file.skipped_services}
-    yield "# Give every place that it writes to, and remove the others."
-    yield _topic_line("app-output", services[name], "output", "its topics, with any dead letters")
     urls = [
         (url, set(services_at(url.hostname or "", file.document["services"] | services)))
         for url in map(urlsplit, urls_in(services[name]))
     ]
-    others = {node.service for node in file.nodes} | {name}
+    others = {node.service for node in file.nodes} | {*programs}
     awaited = services[name].get("depends_on") or {}
     stores = {
         other
@@ -182,7 +187,7 @@ def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
         if "completed" not in awaited.get(other, {}).get("condition", "")
         and may_store(other, services[other])
     }
-    for other in services:
+    for other in (each for each in services if each == name or each not in programs):
         container = instance_service(name, 0) if other == name else other
         uses_tls = any(url.scheme == "https" and other in called for url, called in urls)
         dump = dump_command(
@@ -207,43 +212,29 @@ def _outputs(name: str, file: ComposeFile) -> Iterator[str]:
     ):
         yield "# " + _line("app-endpoint", address, f"{_GUESS} records its requests there")
     yield "# app-setup: ./migrate.sh  # runs once, before the service starts"
-    yield _line("guarantee", "at-least-once", f"{_GUESS} or exactly-once")
 
 
-def _topics(service: Service) -> dict[str, list[str]]:
-    """Return the topics that a service names, by variable."""
-    return {
-        variable: re.split(", ?", value)
-        for variable, value in (service.get("environment") or {}).items()
-        if "topic" in variable.lower()
-        and not (is_secret_name(variable) or _NO_TOPIC.search(variable))
-        and _TOPICS.fullmatch(value or "")
-    }
+def _hints(name: str, file: ComposeFile) -> list[TopicHint]:
+    services = {**file.document["services"], **file.skipped_services}
+    hosts = {host for other in services for host in host_names(other, services[other])}
+    return topic_hints(services[name], hosts - {*file.app.programs} if file.app else hosts)
 
 
-def _topic_line(setting: str, service: Service, role: str, meaning: str) -> str:
+def _topics(hints: Sequence[TopicHint], role: Role) -> list[str]:
+    return [topic for hint in hints if hint.role == role for topic in hint.topics]
+
+
+def _topic_line(setting: str, hints: Sequence[TopicHint], role: Role, meaning: str) -> str:
     """Guess from the names of the variables, and show every topic that is not chosen."""
-    topics = _topics(service)
-    roles = {variable: _role(variable) for variable in topics}
-    opposite = {t for v in topics if roles[v] not in (role, None) for t in topics[v]}
-    own = [v for v in topics if roles[v] == role and opposite.isdisjoint(topics[v])]
-    chosen = dict.fromkeys(topic for variable in own for topic in topics[variable])
-    rest = ", ".join(dict.fromkeys(t for each in topics.values() for t in each if t not in chosen))
+    opposite = set(_topics(hints, "output" if role == "input" else "input"))
+    own = [hint for hint in hints if hint.role == role and opposite.isdisjoint(hint.topics)]
+    chosen = dict.fromkeys(_topics(own, role))
+    rest = ", ".join(dict.fromkeys(t for hint in hints for t in hint.topics if t not in chosen))
     if not own:
         return _line(setting, FILL_IN, meaning + (rest and f"; its variables name {rest}"))
+    places = ", ".join(hint.place for hint in own)
     others = rest and f"; its other variables name {rest}"
-    return _line(setting, ",".join(chosen), f"{_GUESS} from {', '.join(own)}{others}")
-
-
-def _role(variable: str) -> str | None:
-    """Return "input" or "output", unless the variable's name suggests both or neither."""
-    words = re.sub(r"(?<=[a-z])(?=[A-Z])|[._-]+", "_", variable).lower()
-    roles = [role for role in _ROLES if re.search(rf"(^|_)({_ROLES[role]})(_|$)", words)]
-    if direction := _DIRECTION.search(words):
-        roles.append(f"{direction[1]}put")
-    if "dead letters" in roles:
-        return "output"
-    return roles[0] if len(set(roles)) == 1 and "retries" not in roles else None
+    return _line(setting, ",".join(chosen), f"{_GUESS} from {places}{others}")
 
 
 def _relative(path: Path, folder: Path) -> str:

@@ -13,7 +13,7 @@ import yaml
 
 from harness.app_records.dumps import DumpReader
 from harness.cli.scenario_file import FILL_IN
-from harness.cli.service_scenario import service_scenario
+from harness.cli.service_scenario import compose_scenario
 from harness.core.errors import UsageError
 from harness.core.wait import wait_until
 from tests.suites.example_overrides import example_image
@@ -47,7 +47,7 @@ class Database:
         services = {"kafka": {"image": "apache/kafka"}, "app": {"image": "app"}, "db": own}
         own |= {"network_mode": "none", "stop_grace_period": "0s"}
         (folder / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
-        scenario = service_scenario([folder / "compose.yaml"], "app", folder / "scenario.yaml")
+        scenario = compose_scenario([folder / "compose.yaml"], ["app"], folder / "scenario.yaml")
         (line,) = re.findall(r"(?m)^# (app-dump: .*)", scenario)
         self.suggestion = yaml.safe_load(line)["app-dump"].replace(FILL_IN, "notes")
 

@@ -246,6 +246,12 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
     )  # fmt: skip
 
 
+def read_document(paths: Sequence[Path], requested: Sequence[str] = ()) -> Document:
+    """Return the merged files with all their clusters, whether or not a run can use them."""
+    document, _ = _load(paths, " + ".join(map(str, paths)), requested)
+    return {**document, "services": document.get("services") or {}}
+
+
 def _lost_connections(
     document: Document, replaced: Replaced | None, program: str | None
 ) -> list[str]:

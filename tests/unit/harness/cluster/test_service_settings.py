@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from harness.cli.dump_hints import dump_command
-from harness.cli.service_scenario import service_scenario
+from harness.cli.service_scenario import compose_scenario
 from harness.cluster.docker.compose_files.app_service import AppService
 from harness.cluster.docker.compose_files.preview import planned_changes
 from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
@@ -165,7 +165,7 @@ def test_init_marks_its_guesses_and_shows_the_other_topics(tmp_path):
     }  # fmt: skip
     path = write(tmp_path, services, environment=variables, depends_on=["metrics"])
 
-    text = service_scenario([path], "app", tmp_path / "s.yaml")
+    text = compose_scenario([path], ["app"], tmp_path / "s.yaml")
 
     for line in (
         "app-input: FILL_IN  # the topics that it reads; its variables name check-ins, dead",
@@ -181,7 +181,7 @@ def test_init_marks_its_guesses_and_shows_the_other_topics(tmp_path):
 def test_init_suggests_dumps_of_the_program_itself_and_of_an_unnamed_store(tmp_path):
     path = write(tmp_path, KAFKA | {"search": {"image": "elasticsearch"}}, image="clickhouse")
 
-    text = service_scenario([path], "app", tmp_path / "s.yaml")
+    text = compose_scenario([path], ["app"], tmp_path / "s.yaml")
 
     for part in ("-T app-instance-0 clickhouse-client", "# app-instances: 1", "-T search sh"):
         assert part in text
@@ -213,7 +213,7 @@ def test_init_offers_a_dump_of_each_store_that_the_program_needs(tmp_path):
     variables = {"URL": "postgres://db/ledger"}
     path = write(tmp_path, KAFKA | services, depends_on=awaited, environment=variables)
 
-    text = service_scenario([path], "app", tmp_path / "s.yaml")
+    text = compose_scenario([path], ["app"], tmp_path / "s.yaml")
 
     assert "# app-dump: docker compose exec -T graph FILL_IN" in text
     assert "-d ledger" in text
