@@ -4,6 +4,7 @@ import json
 import shlex
 import shutil
 import sys
+from pathlib import Path
 
 import pytest
 import yaml
@@ -18,6 +19,7 @@ from verifiers.verdict.app_cases import ruled
 pytestmark = pytest.mark.docker
 
 SCENARIO = EXAMPLES / "pipeline" / "scenario.yaml"
+RELAY = Path(__file__).with_name("programs") / "fan_relay.py"
 ONE_BROKER = "--brokers 1 --replication-factor 1 --min-isr 1"
 KILLS = "kill-before-first-commit,kill-before-produce,kill-before-commit,kill-with-backlog"
 
@@ -61,6 +63,35 @@ def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch, bug, flags):
     assert bug or billing["repeated"] > 0 or "--faults" in flags
     assert ("usual fix: " in console_of(done)) == bool(bug)
     assert (f"Caused by the stage {bug}." in console_of(done)) == bool(bug)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize(
+    ("right", "ends"),
+    [("", ("l2", "r2")), ("--commit-first", ("l2", "r2")), ("", ("out", "out"))],
+    ids=["correct", "lossy", "shared-topic"],
+)
+def test_a_diamond_is_valid_unless_a_branch_loses_inputs(tmp_path, right, ends):
+    def relay(inputs, outputs, flag=""):
+        command = shlex.join([sys.executable, str(RELAY), inputs, outputs])
+        return {"command": f"{command} {flag}", "input": inputs, "output": outputs}
+
+    stages = {
+        "split": relay("in", "l,r"),
+        "left": relay("l", ends[0]),
+        "right": relay("r", ends[1], right) | {"instances": 2},
+        **({} if "out" in ends else {"join": relay("l2,r2", "out")}),
+    }
+
+    done = execute(
+        *CLI, "run", "--stages", json.dumps(stages), "--app-instances", "1", "--rate", "50",
+        "--app-stage", "right", "--app-cases", "kill-before-produce,kill-after-produce",
+        *ONE_BROKER.split(), "--store", tmp_path,
+    )  # fmt: skip
+
+    report = verdict_of(done, tmp_path, *["app-missing"] * bool(right))
+    assert blamed(report) == ({"right"} if right else set())
+    assert report.app["stages"]["split"]["repeated"] == 0
 
 
 @pytest.mark.nightly

@@ -131,6 +131,12 @@ APPLICATIONS = (
         ),
         _BY_STAGE,
         undecided(
+            "Several stages got these inputs and write to one topic, and only some of them may "
+            "repeat an input. Give them the same guarantee, or each a topic of its own.",
+            "unattributed",
+            source="docs/guides/pipelines.md",
+        ),
+        undecided(
             "The baseline does not show whether these outputs exclude each other. If one only "
             "gets copies, leave it out of --app-require.",
             "undivided",
@@ -142,7 +148,7 @@ APPLICATIONS = (
             "The guarantee allows one output per input, even after a crash or a retry.",
             source=_SEMANTICS,
         ),
-        kinds=("", "divided", "undivided", "allowed"),
+        kinds=("", "divided", "undivided", "allowed", "unattributed"),
     ),
     rule_set(
         "app-result",

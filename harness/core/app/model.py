@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 from harness.core.app import outputs
 from harness.core.app.dependencies import Dependency, Endpoint
-from harness.core.app.outputs import OutputRule, infer_rule, names_of, output_text
+from harness.core.app.outputs import DEAD_LETTERS, OutputRule, infer_rule, names_of, output_text
 from harness.core.app.queries import Queries
 from harness.core.app.stages import Guarantee, Stage
 from harness.core.app.traffic import Membership, ProgramRoutes, Traffic
@@ -161,6 +161,7 @@ class AppSpec:
         tried_stages: the names of those whose own cases are tried; all if it is empty.
         name, upstream: in the `programs` of a pipeline, the stage's name, and its inputs that
             other stages write.
+        shares_output: another stage writes to one of its outputs, other than a dead-letter topic.
     """
 
     command: str | None = None
@@ -192,6 +193,7 @@ class AppSpec:
     tried_stages: tuple[str, ...] = ()
     name: str = ""
     upstream: tuple[str, ...] = ()
+    shares_output: bool = False
 
     @property
     def programs(self) -> "tuple[AppSpec, ...]":
@@ -227,12 +229,15 @@ class AppSpec:
     def _program_of(self, stage: Stage) -> "AppSpec":
         first, *others = [t for t in stage.inputs if t not in self.side_inputs] or stage.inputs
         upstream = tuple(topic for topic in stage.inputs if topic in self.links)
+        of_others = {name for each in self.stages if each != stage for name in each.outputs}
+        shared = of_others & set(stage.outputs)
         return replace(
             self, name=stage.name, command=stage.command, service=stage.service,
             instances=stage.instances, input=first, more_inputs=tuple(others), upstream=upstream,
             outputs=stage.outputs, required=None, guarantee=stage.guarantee, stages=(),
             endpoint=self.endpoint if ENDPOINT in stage.outputs else None,
             spread_inputs=(*self.spread_inputs, *(upstream if self.queries else ())),
+            shares_output=not all(map(DEAD_LETTERS.search, shared)),
         )  # fmt: skip
 
     @property

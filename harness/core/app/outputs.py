@@ -11,7 +11,7 @@ FEED, DUMP, ENDPOINT = "(feed)", "(dump)", "(endpoint)"
 OutputRule = tuple[tuple[str, ...], ...]
 """Requirements that must all be met. An input meets one if any of its outputs has the input."""
 
-_DEAD_LETTERS = re.compile(r"(?i)dead|dl[qt]|error|fail|reject|invalid|poison")
+DEAD_LETTERS = re.compile(r"(?i)dead|dl[qt]|error|fail|reject|invalid|poison")
 _LAST_BIT = 62
 """Spark keeps a set of outputs in a signed long. Any further outputs share this bit."""
 
@@ -69,7 +69,7 @@ def infer_rule(routes: Collection[int], outputs: Sequence[str]) -> OutputRule | 
     """
     used = _used(routes, outputs)
     spare = frozenset(outputs).difference(*_divisions(used, frozenset(outputs)))
-    is_clear = all(map(_DEAD_LETTERS.search, spare)) and not any(spare & each for each in used)
+    is_clear = all(map(DEAD_LETTERS.search, spare)) and not any(spare & each for each in used)
     return least_rule(routes, outputs) if used and is_clear else None
 
 

@@ -68,6 +68,9 @@ def _works_without(
     limit_s: float,
 ) -> bool:
     """Freeze instances, and return whether inputs that are sent meanwhile arrive."""
+    if app.spec.shares_output:
+        # Another stage would write them.
+        return False
     try:
         for number in numbers:
             app.instances.signal(number, "SIGSTOP")

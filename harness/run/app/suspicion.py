@@ -62,6 +62,7 @@ def _totals(app: Pipeline) -> Counter[tuple[str, str]]:
     repeats = max(
         ledger.oddities["app-duplicate"] * (own.guarantee != "at-least-once")
         for own, ledger in ledgers
+        if not own.shares_output
     )
     return Counter(
         {

@@ -15,7 +15,7 @@ ALL = 0, 1, 2, 3
 
 def stage(name, source, *sinks, guarantee="at-least-once"):
     return {
-        "name": name, "command": f"./{name}", "instances": 1, "inputs": [source],
+        "name": name, "command": f"./{name}", "instances": 1, "inputs": source.split(","),
         "outputs": list(sinks), "guarantee": guarantee,
     }  # fmt: skip
 
@@ -129,4 +129,47 @@ def others():
     )  # fmt: skip
 
 
-STORIES = (*losses(), *repeats(), *others())
+def diamond(whole="at-least-once", *, join="at-least-once"):
+    stages = [
+        stage("split", TOPIC, "l", "r"),
+        stage("left", "l", "l2"),
+        stage("right", "r", "r2"),
+        stage("join", "l2,r2", OUTPUT, guarantee=join),
+    ]
+    return spec(whole, command=None, stages=stages)
+
+
+def branches(left, end):
+    same = (outputs(*ALL, topic=topic) for topic in ("l", "r", "r2"))
+    return [*FOUR, *same, outputs(*left, topic="l2"), outputs(*end)]
+
+
+def diamonds():
+    both, gap = (0, 0, 1, 1, 2, 2, 3, 3), (0, 1, 3)
+    yield of(
+        "the copies of two branches are no repeats", branches(ALL, both),
+        meta=diamond(join=ONCE), more=[control()], finds=[],
+    )  # fmt: skip
+    yield of(
+        "an exactly-once output has the copies of two branches", branches(ALL, (0, 1, 2, 2, 3)),
+        ("app-duplicate", None, FORBIDDEN), meta=diamond(ONCE), more=[control()],
+        finds=[input_row("app-duplicate", None, 2, output_topic=OUTPUT, times="2", stage="join")],
+    )  # fmt: skip
+    dropped = ("app-missing", "dropped", FORBIDDEN)
+    lost = [input_row(*dropped[:2], 2, missing_from="'l2'", stage="left")]
+    for title, end in (("the other branch hides", ALL), ("a join by key passes on", gap)):
+        yield of(
+            f"{title} the loss of a branch", branches(gap, end), dropped, meta=diamond(),
+            more=[control()], finds=lost,
+        )  # fmt: skip
+    yield of(
+        "a branch has not committed an input that it lacks", branches(gap, ALL), meta=diamond(),
+        more=[control(), commit("left", "l", 2)], finds=[],
+    )  # fmt: skip
+    yield of(
+        "a branch that filters in the baseline may do so later", branches((0, 3), ALL),
+        meta=diamond(), more=[control()], finds=[],
+    )  # fmt: skip
+
+
+STORIES = (*losses(), *repeats(), *others(), *diamonds())

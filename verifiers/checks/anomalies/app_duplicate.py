@@ -29,7 +29,8 @@ def app_duplicate(app_repeats: DataFrame) -> DataFrame:
 
     In a pipeline, a stage repeats an input if it writes more copies than it has got. The kind is
     "allowed" unless its guarantee forbids that, or the copies reach an output and the pipeline's
-    guarantee does.
+    guarantee does. It is "unattributed" if several stages may have written the copy, and the
+    guarantees of only some forbid that.
 
     Source: Kafka's documentation, Message Delivery Semantics.
     """

@@ -28,8 +28,9 @@ def app_missing(app_absent: DataFrame) -> DataFrame:
     """Find inputs that Kafka kept or the feed confirmed, and that a required output lacks.
 
     One row per input, at its place in the input topic. An input that Kafka lost is a `lost-write`
-    instead, and one that the program has not reached is `app-stuck`. The first matching kind
-    applies:
+    instead, and one that the program has not reached is `app-stuck`. In a pipeline whose
+    branches join, each branch must also pass on what it passed on in the baseline. The first
+    matching kind applies:
 
     - pending: it is unconsumed in another topic, such as a retry topic.
     - unfinished: the final read of the output is incomplete, or the wait for it was cut short.

@@ -137,8 +137,16 @@ def join(
         ids["copies"] = np.where(is_fed, 1, ids["copies"])
         ids["position"] = np.where(is_fed, ids["value"], ids["offset"])
         ids["key"] = (ids["value"] & (1 << SEQUENCE_BITS) - 1) // KEY_BURST % KEYS
-        ids |= stages.attributed(ids, counts, positions, path) if path else {}
+        ids |= stages.traced(ids, counts, positions, path) if path else {}
         yield _packed(0, topic, ids)
+
+
+def updated(
+    batches: Iterator[pa.RecordBatch], updates: Mapping[str, Callable[[Columns], Columns]]
+) -> Iterator[pa.RecordBatch]:
+    """Add or replace some columns in the rows of `join`, by topic."""
+    for topic, ids in (part for batch in batches for part in unpacked(batch)):
+        yield _packed(0, topic, ids | updates[topic](ids) if topic in updates else ids)
 
 
 def _by_id(parts: Sequence[Columns], path: stages.Path | None) -> tuple[Columns, Numbers, Numbers]:

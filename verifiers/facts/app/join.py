@@ -1,6 +1,6 @@
 """One row per input id, with its send, its copies in the input topic, and its outputs."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import astuple, replace
 from functools import partial
 from typing import TypeVar
@@ -12,10 +12,10 @@ from pyspark.sql.pandas.types import to_arrow_schema
 from pyspark.sql.types import ArrayType, BinaryType
 
 from harness.core.app.outputs import bits_of
-from verifiers.facts.app import arrays, stages
+from verifiers.facts.app import arrays, copies, stages
 from verifiers.facts.causes.window import END_NS
 from verifiers.facts.history.recorded import History, producer_of
-from verifiers.facts.scanning.scan import Flags, scan
+from verifiers.facts.scanning.scan import Flags, Numbers, scan
 from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.arrow import collect_results, frame_of, map_in_arrow
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
@@ -36,7 +36,8 @@ _IDS_SCHEMA = struct(
     topic=TEXT, value=LONG, partition=INT, invoke_ns=LONG, complete_ns=LONG, offset=LONG,
     in_topic_ns=LONG, final_in=LONG, seen_in=LONG, first_ns=LONG, last_ns=LONG, copies=LONG,
     outputs=LONG, key=INT, type=TEXT, repeats=LONG, repeated_in=INT, position=LONG,
-    entered=LONG, left=LONG, repeated_by=INT, is_allowed=INT, read_at=ArrayType(LONG),
+    entered=LONG, left=LONG, passed=LONG, repeated_by=LONG, repeat_kind=INT,
+    read_at=ArrayType(LONG),
 )  # fmt: skip
 ROWS_PER_TASK = 1_000_000
 """A task holds its evidence in memory."""
@@ -112,6 +113,19 @@ def packed_ids(history: History, members: Sequence[JobRun], *, rows: int) -> Dat
     ]
     shuffled = union(parts).repartitionById(tasks, "task")
     return map_in_arrow(shuffled, partial(arrays.join, paths=paths), _PACKED_SCHEMA)
+
+
+def with_repeaters(
+    packed: DataFrame, baselines: Mapping[str, tuple[stages.Path, Numbers]]
+) -> DataFrame:
+    """Add the columns of `copies.attributed`. `baselines` has the input topics of pipelines."""
+    updates = {
+        topic: partial(copies.attributed, path=path, baseline=baseline)
+        for topic, (path, baseline) in baselines.items()
+    }
+    if not updates:
+        return packed
+    return map_in_arrow(packed, partial(arrays.updated, updates=updates), _PACKED_SCHEMA)
 
 
 def each_part(

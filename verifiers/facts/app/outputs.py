@@ -5,15 +5,19 @@ from dataclasses import dataclass
 from functools import reduce
 from operator import and_, or_
 
+import numpy as np
 from pyspark.sql import DataFrame
 from pyspark.sql import functions as F
 
 from harness.core.app.model import ID_PATTERN
 from harness.core.app.outputs import OutputRule, bits_of, least_rule
 from harness.core.support.grouping import by_key
+from verifiers.facts.app import stages
+from verifiers.facts.app.branches import branch_rules
 from verifiers.facts.app.join import each_part
 from verifiers.facts.app.tally import Expected, Start, start_of
 from verifiers.facts.causes.window import END_NS
+from verifiers.facts.scanning.scan import Numbers
 from verifiers.run_folder.app import AppRecord
 from verifiers.run_folder.shared_job import JobRun, number_of
 
@@ -25,11 +29,13 @@ class Required:
     Attributes:
         is_clear: the user or the baseline has settled the `rule`. Otherwise it is only the least.
         by_topic: by the job's name of each input topic.
+        baselines: likewise, in a pipeline, its graph and the counts of the baseline's inputs.
     """
 
     rule: OutputRule
     is_clear: bool
     by_topic: Mapping[str, Expected]
+    baselines: Mapping[str, tuple[stages.Path, Numbers]]
 
     @property
     def reads_from_start(self) -> bool:
@@ -70,8 +76,13 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
     rule = spec.stated_rule or settled or least_rule(routes, spec.outputs)
     bits = tuple(bits_of(names, spec.outputs) for names in rule)
     exclusive = _alternatives(bits, routes) if spec.guarantee != "at-least-once" else {}
+    baselines = {
+        name: _baseline_of(stages.path_of(spec, topic), own)
+        for (topic, name), own in starts.items()
+        if spec.stages
+    }
 
-    def expected(topic: str, own: Sequence[Start]) -> Expected:
+    def expected(topic: str, name: str, own: Sequence[Start]) -> Expected:
         # A program that has processed an input from before its launch skips none at its start.
         reads_all = any(start.first_ns < app.launched_ns for start in own)
         firsts = sorted((each for start in own for each in start.begun.items()), reverse=True)
@@ -79,6 +90,7 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
             ready_ns=END_NS if ready is None else -1 if reads_all else ready.time_ns,
             begun=dict(firsts) if ready else {},
             rule=bits,
+            branch_rules=branch_rules(spec, *baselines[name], rule) if spec.stages else (),
             alternatives=tuple(exclusive),
             divided=tuple(exclusive.values()),
             outputs={name: bits_of([name], spec.outputs) for name in spec.outputs},
@@ -88,8 +100,14 @@ def _required(app: AppRecord, starts: Mapping[tuple[str, str], Sequence[Start]])
     return Required(
         rule=rule,
         is_clear=bool(spec.stated_rule or settled or spec.queries),
-        by_topic={name: expected(topic, own) for (topic, name), own in starts.items()},
+        by_topic={name: expected(topic, name, own) for (topic, name), own in starts.items()},
+        baselines=baselines,
     )
+
+
+def _baseline_of(path: stages.Path, starts: Sequence[Start]) -> tuple[stages.Path, Numbers]:
+    columns = [column for start in starts for column in start.counts]
+    return path, np.array(columns, np.int64).reshape(-1, path.places + 1).T
 
 
 def _alternatives(rule: Sequence[int], routes: Collection[int]) -> dict[int, int]:

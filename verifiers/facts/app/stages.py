@@ -1,10 +1,11 @@
-"""Finds the stage of a pipeline at which each id was lost or repeated.
+"""The graph of a pipeline, and the stages and places that each id has passed.
 
 A set of stages is a bit set of their positions in `AppSpec.stages`. A place is an output or a link,
-by its index in `places_of`.
+by its index in `places_of`. An array of counts has a column for each id, a row with its number of
+records for each place, and a last row for the run's input.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -18,6 +19,8 @@ from verifiers.spark.places import OFFSET_BITS
 NULL = np.iinfo(np.int64).max
 ALLOWED = "allowed"
 """The kind of a violation that neither its stage's guarantee nor the pipeline's forbids."""
+EVERY_WRITER = 31
+"""In `passed`, a place's bit is shifted by this if it has a record for each writer with the id."""
 
 _PARTITION_BITS, _TOPIC_BITS = 10, 5
 
@@ -27,14 +30,17 @@ class Wiring:
     """One stage, for the ids of one of the run's inputs.
 
     Attributes:
-        reads_input: it reads that input. It also reads the places `links`, and writes `outputs`.
+        sources, outputs: the rows of the counts that it reads and writes.
         is_strict: its guarantee forbids repeats.
     """
 
-    reads_input: bool
-    links: tuple[int, ...]
+    sources: tuple[int, ...]
     outputs: tuple[int, ...]
     is_strict: bool
+
+    def has_got(self, counts: Numbers) -> Flags:
+        has_got: Flags = np.logical_or.reduce(counts[list(self.sources)] > 0)
+        return has_got
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,29 +52,47 @@ class Path:
     places: int
     is_strict: bool
 
+    def writers(self, place: int) -> list[int]:
+        return [number for number, stage in enumerate(self.stages) if place in stage.outputs]
+
+    def sources(self, place: int) -> list[int]:
+        """Return what the writers of a place read, once for each that does."""
+        return [row for number in self.writers(place) for row in self.stages[number].sources]
+
+    def in_flow_order(self) -> list[int]:
+        """Return the places, each after those from which it gets records."""
+        return sorted(range(self.places), key=lambda place: self.writers(place)[-1])
+
 
 def places_of(spec: AppSpec) -> tuple[str, ...]:
     return (*spec.outputs, *spec.links)
 
 
 def path_of(spec: AppSpec, topic: str) -> Path:
-    index = places_of(spec).index
+    rows = (*places_of(spec), topic)
     stages = (
         Wiring(
-            reads_input=topic in each.inputs, links=tuple(map(index, each.upstream)),
-            outputs=tuple(map(index, each.outputs)), is_strict=each.guarantee != "at-least-once",
+            sources=tuple(rows.index(name) for name in stage.inputs if name in rows),
+            outputs=tuple(map(rows.index, stage.outputs)),
+            is_strict=stage.guarantee != "at-least-once",
         )
-        for each in spec.programs
-    )  # fmt: skip
+        for stage in spec.programs
+    )
     return Path(
-        stages=tuple(stages), ends=len(spec.outputs), places=len(places_of(spec)),
+        stages=tuple(stages),
+        ends=len(spec.outputs),
+        places=len(rows) - 1,
         is_strict=spec.guarantee != "at-least-once",
-    )  # fmt: skip
+    )
+
+
+def bit_set(positions: Iterable[int]) -> int:
+    return sum(1 << position for position in set(positions))
 
 
 def feeding(spec: AppSpec, outputs: Sequence[str]) -> int:
     """Return `AppSpec.feeding` as a bit set."""
-    return sum(1 << spec.stages.index(stage) for stage in spec.feeding(outputs))
+    return bit_set(map(spec.stages.index, spec.feeding(outputs)))
 
 
 def commit_key(spec: AppSpec, stage: int, topic: str, partition: int) -> int:
@@ -85,71 +109,64 @@ def read_by(stage: Column) -> tuple[Column, Column]:
     return F.coalesce(key.cast("int"), "partition"), F.coalesce(offset, "offset")
 
 
-def last_of(stages: Column) -> Column:
-    """Return the position of the last of a set of stages; null if it is empty."""
-    return F.length(F.bin(F.nullif(stages, F.lit(0)))) - 1
+def lowest_of(stages: Column) -> Column:
+    """Return the set that has only the first of some stages."""
+    return stages.bitwiseAND(-stages)
 
 
-def first_of(stages: Column) -> Column:
-    return last_of(stages.bitwiseAND(-stages))
+def counts_of(ids: Mapping[str, Numbers]) -> Numbers:
+    """Return the array of counts, from the columns of `traced`."""
+    return np.stack([*(ids[name] for name in ids if name.startswith("count_")), ids["copies"]])
 
 
-def attributed(
-    ids: dict[str, Numbers], counts: Numbers, positions: Numbers, path: Path
+def possible_writers(counts: Numbers, path: Path, place: int) -> Numbers:
+    """Return the stages that may have written each id to a place: those that got it, or else all.
+
+    A record does not show which stage has written it.
+    """
+    writers = path.writers(place)
+    having = np.bitwise_or.reduce(
+        [path.stages[number].has_got(counts).astype(np.int64) << number for number in writers]
+    )
+    return np.where(having == 0, bit_set(writers), having)
+
+
+def passage(counts: Numbers, path: Path) -> dict[str, Numbers]:
+    """Return the way of each id through the pipeline.
+
+    Columns:
+        entered, left: the stages that got it, and those that wrote it.
+        passed: the places that have it, as a bit set. See also EVERY_WRITER.
+    """
+    got = np.array([stage.has_got(counts) for stage in path.stages], np.int64)
+    left, passed = np.zeros((2, counts.shape[1]), np.int64)
+    for place in range(path.places):
+        has_it = counts[place] > 0
+        is_from_all = has_it & (counts[place] >= got[path.writers(place)].sum(0))
+        left |= has_it * possible_writers(counts, path, place)
+        passed |= has_it * (1 << place) | is_from_all * (1 << EVERY_WRITER + place)
+    entered = np.bitwise_or.reduce(got << np.arange(len(got))[:, None])
+    return {"entered": entered, "left": left, "passed": passed}
+
+
+def traced(
+    ids: Mapping[str, Numbers], records: Numbers, positions: Numbers, path: Path
 ) -> dict[str, Numbers]:
     """Return further columns for ids, given their records and first position in each place.
 
-    Columns:
-        entered, left, added: the stages that got the id, wrote it, or wrote it more often than
-            they got it.
-        repeated_by: the first stage whose copies its own guarantee forbids, or that reach an output
-            of a pipeline that forbids them. Without one, the first stage that added any.
-        is_allowed: 1 if there is no such stage.
-        repeats, repeated_in: as in `join.joined`, for the outputs of that stage.
+    Columns, besides those of `passage`:
+        count_N: its records in place N.
         read_at_N: its first position in the input of stage N.
     """
-    sent, size = ids["copies"], len(ids["value"])
-    columns = {name: np.zeros(size, np.int64) for name in ("entered", "left", "added")}
-    in_input = np.where(sent > 0, ids["partition"] << OFFSET_BITS | ids["offset"], NULL)
-    added: list[Flags] = []
+    columns = {f"count_{place}": count for place, count in enumerate(records)}
+    counts = np.vstack([records, ids["copies"]])
     for number, stage in enumerate(path.stages):
-        got = sent * stage.reads_input + counts[list(stage.links)].sum(0)
-        wrote = counts[list(stage.outputs)].max(0)
-        added.append(wrote > np.maximum(got, 1))
-        for name, flags in (("entered", got > 0), ("left", wrote > 0), ("added", added[-1])):
-            columns[name] |= flags.astype(np.int64) << number
-        read_at = in_input if stage.reads_input else np.full(size, NULL)
-        for place in stage.links:
-            link = 1 + place - path.ends << _PARTITION_BITS + OFFSET_BITS
-            read_at = np.where(counts[place] > 0, positions[place] | link, read_at)
+        read_at = np.full(counts.shape[1], NULL)
+        for row in stage.sources:
+            if row == path.places:
+                position = ids["partition"] << OFFSET_BITS | ids["offset"]
+            else:
+                position = positions[row] | 1 + row - path.ends << _PARTITION_BITS + OFFSET_BITS
+            read_at = np.where(counts[row] > 0, position, read_at)
         columns[f"read_at_{number}"] = read_at
-    lasting = _lasting_repeats(counts > np.maximum(sent, 1), path)
-    forbidden = [
-        own & (stage.is_strict | (path.is_strict & lasts))
-        for stage, own, lasts in zip(path.stages, added, lasting, strict=True)
-    ]
-    is_forbidden, is_added = np.any(forbidden, 0), columns["added"] != 0
-    by = np.where(is_forbidden, np.argmax(forbidden, 0), np.argmax(added, 0))
-    repeats, repeated_in = ids["repeats"].copy(), ids["repeated_in"].copy()
-    for number, stage in enumerate(path.stages):
-        own = counts[list(stage.outputs)][:, (rows := is_added & (by == number))]
-        repeats[rows], repeated_in[rows] = own.max(0), np.array(stage.outputs)[own.argmax(0)]
-    return columns | {
-        "repeated_by": np.where(is_added, by, NULL),
-        "is_allowed": (is_added & ~is_forbidden).astype(np.int64),
-        "repeats": repeats,
-        "repeated_in": repeated_in,
-        "final_repeats": ids["repeats"],
-    }
-
-
-def _lasting_repeats(is_repeated: Flags, path: Path) -> list[Flags]:
-    """Return for each stage whether it and every stage after it, up to an output, has a repeat."""
-    reaches = is_repeated.copy()
-    reaches[path.ends :] = False
-    lasting: list[Flags] = []
-    for stage in reversed(path.stages):
-        lasting.append(np.logical_or.reduce(reaches[list(stage.outputs)]))
-        for place in stage.links:
-            reaches[place] |= is_repeated[place] & lasting[-1]
-    return lasting[::-1]
+    return columns | passage(counts, path)

@@ -11,10 +11,11 @@ from pyspark.sql import Column, DataFrame, SparkSession, Window
 from pyspark.sql import functions as F
 from pyspark.sql.types import ArrayType, MapType
 
-from harness.core.app.model import VANISHED
+from harness.core.app.model import VANISHED, AppSpec
 from harness.core.app.outputs import bits_of, output_text
 from harness.journals.app import AppHang
-from verifiers.facts.app import stages
+from verifiers.facts.app import copies, stages
+from verifiers.facts.app.branches import BranchRule
 from verifiers.facts.app.join import topic_of_id
 from verifiers.facts.app.outputs import Required
 from verifiers.facts.causes.app import own_stops, suspects
@@ -32,7 +33,10 @@ NEAR_NS = 10 * S
 _SUSPECT = struct(
     fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG, is_case=BOOL
 )  # fmt: skip
-_REQUIREMENT = struct(bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL, feeding=LONG)
+_REQUIREMENT = struct(
+    bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL, feeding=LONG, given=LONG
+)
+_STAGE = struct(name=TEXT, number=INT, may_lose=BOOL, earlier_stages=LONG, earlier_places=LONG)
 _PENDING_SCHEMA = struct(topic=TEXT, value=LONG, pending_in=TEXT)
 _RUNS_SCHEMA = struct(
     topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
@@ -41,7 +45,7 @@ _RUNS_SCHEMA = struct(
     kept_load=BOOL, begun=MapType(INT, LONG), is_spread=BOOL, alternatives=ArrayType(LONG),
     divided=ArrayType(LONG), calm_from_ns=LONG, calm_until_ns=LONG, records_vanished=BOOL,
     stops=ArrayType(struct(at_ns=LONG, why=TEXT, stage=TEXT)), read_ns=LONG,
-    stages=ArrayType(struct(name=TEXT, may_lose=BOOL)), writers=ArrayType(TEXT), ends=INT,
+    stages=ArrayType(_STAGE), writers=ArrayType(LONG), ends=INT,
 )  # fmt: skip
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, stage=TEXT)
 _ENDS_SCHEMA = struct(topic=TEXT, partition=INT, end=LONG, input=TEXT, until_ns=LONG)
@@ -69,7 +73,10 @@ def runs_frame(
             list(stages.places_of(app.spec)),
             list(map(asdict, suspects(events[member.number], app))),
             list(_commits(member, app, topic)),
-            [_requirement(app, names) for names in required[member.number].rule],
+            [
+                *(_requirement(app, names) for names in required[member.number].rule),
+                *map(_branch_requirement, expected.branch_rules),
+            ],
             app.baseline is not None,
             list(expected.begun.items()),
             expected.is_spread,
@@ -83,9 +90,9 @@ def runs_frame(
                 for at_ns, why in own_stops(events[member.number], own)
             ],
             app.read.time_ns if app.read else END_NS,
-            [{"name": s.name, "may_lose": s.guarantee == "at-most-once"} for s in app.spec.stages],
+            list(_stages(app.spec)),
             [
-                next((stage.name for stage in app.spec.stages if name in stage.outputs), None)
+                stages.bit_set(n for n, s in enumerate(app.spec.stages) if name in s.outputs)
                 for name in stages.places_of(app.spec)
             ],
             len(app.spec.outputs),
@@ -115,7 +122,33 @@ def _requirement(app: AppRecord, names: Sequence[str]) -> dict[str, object]:
         "text": output_text(names) if set(names) != set(outputs) else None,
         "is_awaited": any(set(each) <= set(names) for each in awaited),
         "feeding": stages.feeding(app.spec, names),
+        "given": None,
     }
+
+
+def _branch_requirement(rule: BranchRule) -> dict[str, object]:
+    return {
+        "bits": rule.bits,
+        "topic_bits": 0,
+        "text": rule.text,
+        "is_awaited": False,
+        "feeding": rule.writers,
+        "given": rule.given,
+    }
+
+
+def _stages(spec: AppSpec) -> Iterator[dict[str, object]]:
+    places = stages.places_of(spec)
+    for number, stage in enumerate(spec.stages):
+        read = {name for each in (stage, *spec.feeding(stage.inputs)) for name in each.inputs}
+        earlier = stages.bit_set(map(places.index, read & set(places)))
+        yield {
+            "name": stage.name,
+            "number": number,
+            "may_lose": stage.guarantee == "at-most-once",
+            "earlier_stages": stages.feeding(spec, stage.inputs),
+            "earlier_places": earlier | earlier << stages.EVERY_WRITER,
+        }
 
 
 def pending_frame(spark: SparkSession, apps: Iterable[tuple[JobRun, AppRecord]]) -> DataFrame:
@@ -249,7 +282,7 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
     Columns, besides those of `ids`, `pending`, `vanished` and `_with_fault`:
         missing_from: the outputs of the first requirement that it fails; null if that is all.
         is_overtaken: a later input with its key has reached those.
-        stage: the last one that has got it on the way to those outputs.
+        stage: the last one that has got it on the way there, or several as "a or b".
         committed, group: the final committed offset of its partition, and the group that has it.
             In a pipeline, that is for its `own_offset` in the input of that stage.
         kind: that of `app-missing`; null if the program has not reached the input, or holds it.
@@ -282,16 +315,23 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
         .otherwise("dropped")
     )
     own_wait = F.when(is_held & F.col("kept_load"), "stalled").otherwise(wait)
-    of_input = Window.partitionBy("topic", "partition", "value").orderBy(kind.isNull(), "bits")
+    of_input = Window.partitionBy("topic", "partition", "value")
+    # A stage that joins two branches cannot write an input that one of them has lost.
+    lacking = F.bit_or(F.when(F.col("given").isNotNull(), F.col("bits"))).over(of_input)
+    most_telling = of_input.orderBy(
+        "is_starved", F.col("kind").isNull(), _is(F.col("may_lose")), "suspected", "bits"
+    )
     due = (
         _unmet(ids, runs)
         .join(pending, ["topic", "value"], "left")
         .where(is_due | was_seen)
         .join(vanished, ["topic", "value"], "left")
-        .withColumns({"kind": kind, "wait": own_wait, "rank": F.row_number().over(of_input)})
+        .withColumns({"kind": kind, "wait": own_wait})
+        .withColumn("is_starved", _is(_has("earlier_places", lacking)))
+        .withColumn("rank", F.row_number().over(most_telling))
         .where(F.col("rank") == 1)
         .withColumnRenamed("text", "missing_from")
-        .drop("rank", *_REQUIREMENT.names)
+        .drop("rank", "is_starved", "earlier_places", *_REQUIREMENT.names)
     )
     passed_ns = F.coalesce("passed_ns", F.lit(END_NS))
     stops = F.filter(
@@ -304,8 +344,9 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
     gone_ns = F.when(F.col("kind") == "vanished", F.col("gone_ns"))
     # Without a record, the last dump of the run still had the row.
     had_ns = F.coalesce("had_ns", F.when(F.col("records_vanished"), F.col("due_ns")))
+    has_left = (F.getbit("left", "by") == 1) & (F.col("suspected") == 1)
     columns = {
-        "is_partial": F.coalesce(F.getbit("left", "by") == 1, F.col("final_in") != 0),
+        "is_partial": F.when(F.col("by").isNull(), F.col("final_in") != 0).otherwise(has_left),
         "own_stop": F.when(F.col("kind").isin("skipped", "dropped"), F.get(stops, 0)["why"]),
         "had_ns": had_ns,
     }
@@ -322,18 +363,20 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
         F.when(F.col("is_spread"), F.col("partition")).otherwise(F.col("key")),
         F.col("bits"),
     )
-    ruled = ids.join(runs.select("topic", "rule", "is_spread"), "topic").withColumn("lane", lane)
+    ruled = ids.join(runs.select("topic", "rule", "is_spread"), "topic").withColumns(
+        {"lane": lane, "places": F.col("final_in").bitwiseOR(F.coalesce("passed", F.lit(0)))}
+    )
     newest = (
         ruled.withColumn("bits", F.explode("rule.bits"))
-        .where(_has("final_in", bits) | _has("seen_in", bits))
+        .where(_has("places", bits) | _has("seen_in", bits))
         .groupBy("topic", "lane", "bits")
         .agg(F.max("position").alias("newest"))
     )
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
     later = Window.partitionBy("topic", "partition").orderBy(F.desc("position"))
-    by = stages.last_of(F.col("entered").bitwiseAND(F.col("feeding")))
+    losers, by = F.col("losers"), F.col("by")
     key, own_offset = stages.read_by(by)
-    commit, stage = F.try_element_at("commits", key), F.get("stages", by)
+    commit = F.try_element_at("commits", key)
     return (
         ruled.where(F.col("copies") > 0)
         # The program came to a missing input just after the output of the input before it.
@@ -345,22 +388,49 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
             ),
         )
         .select("*", F.inline("rule"))
-        .where(~_has("final_in", bits))
+        .where(~_has("places", bits) & (F.col("given").isNull() | _has("entered", F.col("given"))))
         .join(runs.drop("rule", "is_spread"), "topic")
         .where(_is_tested())
         .join(F.broadcast(newest), ["topic", "lane", "bits"], "left")
+        .withColumn("losers", _possible_losers())
+        .withColumn("by", F.array_min(F.transform(losers, _progress))["number"])
         .withColumns(
             {
                 "is_overtaken": _is(F.col("newest") > F.col("position")),
                 "committed": commit["offset"],
                 "group": commit["group"],
-                "by": by,
                 "own_offset": own_offset,
-                "stage": stage["name"],
-                "may_lose": stage["may_lose"],
+                "stage": _names(losers),
+                "suspected": F.size(losers),
+                "may_lose": F.exists(losers, lambda stage: stage["may_lose"]),
+                "earlier_places": F.get("stages", by)["earlier_places"],
             }
         )
+        .drop("losers", "places")
     )
+
+
+def _possible_losers() -> Column:
+    """Return the stages that got an input, and after which none on the way to a place did.
+
+    There are several if each of them may filter it, or if they write to one topic.
+    """
+    having = F.col("entered").bitwiseAND(F.col("feeding"))
+    passed_on = F.aggregate(
+        _among(having),
+        F.lit(0).cast("long"),
+        lambda bits, stage: bits.bitwiseOR(stage["earlier_stages"]),
+    )
+    last = having.bitwiseAND(F.bitwise_not(passed_on))
+    return _among(F.when(F.col("given").isNull(), last).otherwise(having))
+
+
+def _progress(stage: Column) -> Column:
+    """Order the stages so that one that may still write an input comes first."""
+    key, offset = stages.read_by(stage["number"])
+    is_past = offset < F.try_element_at("commits", key)["offset"]
+    rank = F.when(~is_past, 0).when(is_past, 2).otherwise(1)
+    return F.struct(rank.alias("rank"), stage["number"].alias("number"))
 
 
 def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
@@ -370,11 +440,12 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """
     rows = ids.join(runs, "topic").where(_is_repeated() | _is_in_two("alternatives"))
     kind = F.when(_is_in_two("divided"), "divided").otherwise("undivided")
+    of_stage = F.get(F.array(*map(F.lit, copies.KINDS)), F.col("repeat_kind"))
     named = rows.withColumns(
         {
             "output_topic": F.when(_is_repeated(), F.get("output_names", F.col("repeated_in"))),
-            "kind": F.when(~_is_repeated(), kind).when(F.col("is_allowed") == 1, stages.ALLOWED),
-            "stage": _stage(F.coalesce("repeated_by", stages.first_of(F.col("left")))),
+            "kind": F.when(~_is_repeated(), kind).otherwise(of_stage),
+            "stage": _names(_among(F.coalesce("repeated_by", stages.lowest_of(F.col("left"))))),
         }
     )
     first_ns = F.coalesce("first_ns", "complete_ns")
@@ -384,7 +455,7 @@ def repeats(ids: DataFrame, runs: DataFrame) -> DataFrame:
 def phantoms(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return the ids in the output that were never written to the input."""
     rows = ids.where(_is_phantom()).join(runs, "topic")
-    named = rows.withColumn("stage", _stage(stages.first_of(F.col("left"))))
+    named = rows.withColumn("stage", _names(_among(stages.lowest_of(F.col("left")))))
     return _with_fault(named, F.col("first_ns"))
 
 
@@ -418,6 +489,7 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
     is_overtaken = (F.col("before.output_partition") == F.col("output_partition")) & (
         F.col("before.position") > F.col("position")
     )
+    writers = F.get("writers", F.col("output")).bitwiseAND(F.col("left"))
     rows = (
         firsts.join(ids.where(F.col("position").isNotNull()), ["topic", "value"])
         .join(runs.where("is_ordered").select("topic"), "topic")
@@ -427,10 +499,8 @@ def disorder(ids: DataFrame, outputs: DataFrame, runs: DataFrame) -> DataFrame:
         .withColumn("kind", F.when(is_overtaken, "overtaken").when(F.col("is_scattered"), "spread"))
         .where(F.col("kind").isNotNull())
         .join(runs, "topic")
-        .withColumn("stage", F.get("writers", F.col("output")))
-        .withColumn(
-            "stage", F.min_by("stage", F.array_position("stages.name", F.col("stage"))).over(of_id)
-        )
+        .withColumn("by", F.min(writers).over(of_id))
+        .withColumn("stage", _names(_among(F.col("by"))))
         .where(F.col("output") < F.col("ends"))
         .withColumn("after_position", F.when(is_overtaken, F.col("before.position")))
         .withColumn("output_topic", F.get("output_names", F.col("output")))
@@ -483,8 +553,13 @@ def _with_fault(
     )
 
 
-def _stage(position: Column) -> Column:
-    return F.get("stages", position)["name"]
+def _among(bits: Column) -> Column:
+    """Return the entries of `stages` that a bit set has."""
+    return F.filter("stages", lambda stage: F.getbit(bits, stage["number"]) == 1)
+
+
+def _names(some_stages: Column) -> Column:
+    return F.nullif(F.array_join(some_stages["name"], " or "), F.lit(""))
 
 
 def _has(outputs: str, bits: Column) -> Column:

@@ -8,7 +8,9 @@ import pyarrow as pa
 
 from harness.core.app.model import KEYS
 from harness.core.app.stages import MAX_STAGES
+from verifiers.facts.app import stages
 from verifiers.facts.app.arrays import NULL, TYPES, Columns
+from verifiers.facts.app.branches import BranchRule
 from verifiers.facts.scanning.scan import Flags, Numbers
 
 _FINEST_NS = 100_000
@@ -23,6 +25,7 @@ class Expected:
         ready_ns, begun: the inputs that were sent later are tested, and so are those from the
             position in each partition at which the program had begun.
         rule: bit sets of outputs. An input must reach one output of each.
+        branch_rules: what an input must also reach within a pipeline.
         alternatives: bit sets of outputs. An input may reach only one output of each.
         divided: those of each of the `alternatives` that are known to exclude each other.
         outputs: the bit of each output, by name.
@@ -32,6 +35,7 @@ class Expected:
     ready_ns: int
     begun: Mapping[int, int]
     rule: tuple[int, ...]
+    branch_rules: tuple[BranchRule, ...]
     alternatives: tuple[int, ...]
     divided: tuple[int, ...]
     outputs: Mapping[str, int]
@@ -46,11 +50,13 @@ class Start:
         begun: by partition, the first position that has reached any output.
         first_ns: the earliest acknowledgement of an input that has.
         routes: the distinct sets of outputs that the inputs of the baseline have reached.
+        counts: in a pipeline, their distinct columns of `stages.counts_of`.
     """
 
     begun: Mapping[int, int]
     first_ns: int
     routes: list[int]
+    counts: list[list[int]]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,7 +64,7 @@ class Tally:
     """The counts of some ids of one topic.
 
     Attributes:
-        by_stage: of the tested inputs, by a column of `stages.attributed` and a stage's position.
+        by_stage: of the tested inputs, by the column entered, left or added, and a stage.
         latencies: `count_all` by time `bin` and `ns`, which has three significant digits.
         gaps: the positions of the tested inputs that have not arrived, by partition.
     """
@@ -68,6 +74,10 @@ class Tally:
     by_output: Mapping[str, int]
     latencies: pa.Table
     gaps: Mapping[int, Numbers]
+
+
+def _places(ids: Columns) -> Numbers:
+    return ids["final_in"] | ids.get("passed", 0)
 
 
 def _flags(ids: Columns, expected: Expected) -> dict[str, Flags]:
@@ -84,8 +94,10 @@ def _flags(ids: Columns, expected: Expected) -> dict[str, Flags]:
         repeated |= (reached & (reached - 1) != 0) & (copies <= 1)
     is_removed = np.zeros_like(repeated)
     if "final_repeats" in ids:
-        is_removed = (ids["added"] != 0) & (ids["final_repeats"] <= np.maximum(copies, 1))
+        is_removed = (ids["repeated_by"] != NULL) & (ids["final_repeats"] <= np.maximum(copies, 1))
     met = [ids["final_in"] & bits != 0 for bits in expected.rule]
+    for rule in expected.branch_rules:
+        met.append((ids["entered"] & rule.given == 0) | (_places(ids) & rule.bits != 0))
     return {
         "tested": tested,
         "arrived": np.logical_and.reduce([tested, *met]),
@@ -131,8 +143,8 @@ def suspects_in(ids: Columns, expected: Expected, gaps: Mapping[int, Numbers]) -
     flags, position = _flags(ids, expected), ids["position"]
     wanted = flags["repeated"] | flags["phantoms"] | (flags["tested"] & ~flags["arrived"])
     is_placed, lane = position != NULL, ids["partition" if expected.is_spread else "key"]
-    for bits in expected.rule:
-        reached = is_placed & ((ids["final_in"] | ids["seen_in"]) & bits != 0)
+    for bits in (*expected.rule, *(rule.bits for rule in expected.branch_rules)):
+        reached = is_placed & ((_places(ids) | ids["seen_in"]) & bits != 0)
         newest = np.full(KEYS, -1)
         np.maximum.at(newest, lane[reached], position[reached])
         wanted[reached] |= position[reached] == newest[lane[reached]]
@@ -153,8 +165,10 @@ def start_of(ids: Columns, from_ns: int, until_ns: int) -> Start:
     # The baseline follows the start, so later inputs cannot be the first of their partition.
     reached = (routes != 0) & (ids["position"] != NULL) & (invoke_ns <= until_ns)
     partition, position = ids["partition"][reached], ids["position"][reached]
+    counts = stages.counts_of(ids)[:, is_control & (ids["copies"] == 1)]
     return Start(
         begun={int(each): int(position[partition == each].min()) for each in np.unique(partition)},
         first_ns=int(ids["complete_ns"][reached].min(initial=NULL)),
         routes=np.unique(routes[is_control]).tolist(),
+        counts=np.unique(counts.T, axis=0).tolist() if "passed" in ids else [],
     )

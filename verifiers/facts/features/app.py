@@ -13,7 +13,7 @@ from harness.core.app.queries import RESULT
 from harness.core.support.grouping import by_key
 from harness.journals.verdict_sections import AppSection
 from verifiers.facts.app import summary, suspects
-from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs
+from verifiers.facts.app.join import each_part, joined, packed_ids, recorded_outputs, with_repeaters
 from verifiers.facts.app.outputs import ambiguous_lines, requirements
 from verifiers.facts.app.results import WRONG_ROWS_SCHEMA, Results, compare_results
 from verifiers.facts.app.tally import Tally, suspects_in, tally
@@ -46,8 +46,10 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     }
     wrong = [each.rows for each in results.values() if each.rows is not None]
     outputs = recorded_outputs(spark, inputs.history, members)
-    packed = keep(packed_ids(inputs.history, members, rows=inputs.rows))
-    required, ambiguous = requirements(packed, apps), ambiguous_lines(outputs, apps)
+    traced = keep(packed_ids(inputs.history, members, rows=inputs.rows))
+    required, ambiguous = requirements(traced, apps), ambiguous_lines(outputs, apps)
+    baselines = {topic: each for own in required.values() for topic, each in own.baselines.items()}
+    packed = with_repeaters(traced, baselines)
     runs = suspects.runs_frame(spark, apps, inputs.events, required)
     expected = {topic: each for own in required.values() for topic, each in own.by_topic.items()}
     bin_ns = summary.bin_width_ns(members)
@@ -109,7 +111,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
             "app_phantoms": rows_of("app-phantom"),
             "app_wrong_rows": rows_of(RESULT),
         },
-        kept=(packed, few, *found.values()),
+        kept=(traced, few, *found.values()),
         figures={
             number: {
                 **each.totals,
