@@ -128,6 +128,7 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
     scenario = replace(
         scenario, cluster=cluster, contract=contract, contract_sources=contract_sources,
         workload=workload, schedule=schedule, client=client,
+        tests_own_client=settings.client == INSTALLED or scenario.tests_own_client,
         **limits | {"skip": skipped_names(scenario.skip, limits.get("skip"))},
     )  # fmt: skip
     check_client_settings(scenario)

@@ -145,6 +145,7 @@ class Scenario:
             run then continues to its checks, which report the state that the wait ended in.
         broker_config: broker properties for a managed cluster. `cluster.config` overrides them.
         client: the library of the client processes; None for the harness's own.
+        tests_own_client: the user has chosen the harness's own library, so its defects count.
         contract_sources: where replication, minimum ISR and unclean election came from, if the
             scenario was configured by name. Ignored by `==`.
     """
@@ -173,6 +174,7 @@ class Scenario:
     keeps_within_contract: bool = False
     broker_config: Callable[[ClusterSpec], Mapping[str, str]] = field(default=lambda _: {})
     client: ClientLibrary | None = None
+    tests_own_client: bool = False
     keeps_going: bool = False
     wait_limit_s: float = math.inf
     skip: tuple[str, ...] = setting(

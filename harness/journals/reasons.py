@@ -12,6 +12,7 @@ class ReasonCode(StrEnum):
 
     FORBIDDEN_ANOMALY = "forbidden-anomaly"
     UNDECIDED_ANOMALY = "undecided-anomaly"
+    OWN_CLIENT_DEFECT = "own-client-defect"
     RUN_INCOMPLETE = "run-incomplete"
     RUN_PROBLEM = "run-problem"
     NO_FAULT = "no-fault"

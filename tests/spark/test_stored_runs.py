@@ -1,15 +1,19 @@
 """Run folders of every release open with their verdicts unchanged."""
 
 import json
+from dataclasses import replace
 
 import pytest
 from typer.testing import CliRunner
 
+from harness.campaigns.shared.accepted_findings import AcceptedFindings
+from harness.campaigns.shared.scenario_result import stored_result
 from harness.cli.main import app
 from harness.cli.verify import verify_paths
 from harness.configuration.stored_run import repeated
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
+from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from tests.stored_runs import (
     CHECKLIST,
@@ -129,6 +133,9 @@ def test_a_stored_dual_write_opens_and_is_now_invalid(tmp_path):
 def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tmp_path):
     names = (CHECKLIST, INVARIANT, QUERIES, OWN_CLOCK, DUPLICATE, LOST_ORDERS, PIPELINE, MIRROR)
     folders = [unpack(name, tmp_path) for name in names]
+    # A defect of the client counts only if the user has chosen it.
+    chosen = RunDir(folders[names.index(DUPLICATE)])
+    chosen.update(settings=chosen.meta()["settings"] | {"client": "librdkafka"})
     stored = [json.loads((folder / "verdict.json").read_text()) for folder in folders]
 
     results = verify_paths(folders, subscribe=False, ww_deps=False, master=None)
@@ -159,6 +166,23 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
     assert repeated(RunDir(folders[2]))[0].workload.app_expect
     assert len(repeated(RunDir(folders[-2]))[0].workload.application.stages) == 2
     assert repeated(RunDir(folders[-1]))[0].workload.mirror.release == "3.4.0"
+
+
+def test_a_known_defect_of_the_runs_own_client_is_unknown(tmp_path):
+    folder = unpack(DUPLICATE, tmp_path)
+
+    done = CliRunner().invoke(app, ["verify", str(folder)])
+
+    console, result = " ".join(done.stderr.split()), stored_result(RunDir(folder))
+    assert done.exit_code == 3, console
+    assert "because of a known defect of the run's own client." in console
+    assert "matches finding-8 (duplicate)" in console
+    assert (result.reason_codes, result.fingerprints) == (("own-client-defect",), ())
+    assert (result.defects, result.undecided) == (["finding-8"], [])
+    assert AcceptedFindings().lacks_evidence(result)
+    assert AcceptedFindings(builtin=True).verdict(result) is Verdict.VALID
+    doubted = replace(result, reasons=(*result.reasons, "A fault was not confirmed."))
+    assert AcceptedFindings(builtin=True).verdict(doubted) is Verdict.UNKNOWN
 
 
 def test_verify_refuses_queries_that_would_miss_the_loss_of_a_stored_run(tmp_path):

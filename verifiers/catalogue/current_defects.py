@@ -113,6 +113,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-8",
         finding=8,
+        of_client=True,
         title="An epoch bump duplicates records on other partitions",
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}4953",
@@ -122,15 +123,18 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-4953",
         finding=9,
+        of_client=True,
         title="A delivery timeout duplicates other records",
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}4953",
         advice="Set delivery.timeout.ms above the longest outage, or use transactions.",
+        follows_from="delivery_timeout_ms",
         signs=producers.written_twice(producers.bumped_after_timeout),
     ),
     Defect(
         id="finding-10",
         finding=10,
+        of_client=True,
         title="A purged record's sequence number is reused",
         versions=Versions(since="0.11"),
         advice="_PURGE_QUEUE does not prove that a record is absent from the log.",
@@ -143,6 +147,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-11",
         finding=11,
+        of_client=True,
         title="A producer fails after sends time out",
         versions=Versions(since="0.11"),
         advice=f"{_NEW_PRODUCER} after an outage that outlasts the delivery timeout.",
@@ -151,6 +156,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-5456",
         finding=12,
+        of_client=True,
         title="A transactional client hangs after a broker dies",
         versions=Versions(since="0.11"),
         link=f"{LIBRDKAFKA}5456",
@@ -159,6 +165,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-13",
         finding=13,
+        of_client=True,
         title="A fetch from a deposed leader resets a consumer's offset",
         link=KIPS,
         advice="Include the leader epoch when you commit explicit offsets (KIP-320).",
@@ -167,6 +174,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-3663",
         finding=14,
+        of_client=True,
         title="An admin request timeout aborts the process",
         link=f"{LIBRDKAFKA}3663",
         advice="Read a group's offsets with Consumer.committed.",
@@ -174,6 +182,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-15",
         finding=15,
+        of_client=True,
         title="A producer busy-polls while it waits for responses",
         advice="If clients and brokers share a machine, lower the producers' CPU priority.",
     ),
@@ -234,6 +243,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-3437",
         finding=24,
+        of_client=True,
         title="A static member is fenced after its own session timeout",
         link=f"{LIBRDKAFKA}3437",
         advice="Create a new consumer after FENCED_INSTANCE_ID if its session has just timed out.",
@@ -242,6 +252,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-26",
         finding=26,
+        of_client=True,
         title="KafkaJS returns aborted records",
         advice="Do not rely on KafkaJS for read_committed if several transactional producers write "
         "to one partition.",
@@ -259,6 +270,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-28",
         finding=28,
+        of_client=True,
         title="aiokafka's idempotent producer never recovers from an expired batch",
         advice="Create a new producer after an OutOfOrderSequenceNumber error.",
         signs=dict.fromkeys(
@@ -268,6 +280,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-5586",
         finding=29,
+        of_client=True,
         title="A consumer never starts after its offset fetch fails",
         link=f"{LIBRDKAFKA}5586",
         advice='Replace the consumer after the error "Failed to fetch committed offsets".',
@@ -275,6 +288,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-30",
         finding=30,
+        of_client=True,
         title="KafkaJS loses acknowledged records after a failed send",
         advice="Set unlimited retries on the Kafka client as well as on its producer, and create a "
         "new producer after a failed send.",
@@ -283,6 +297,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-31",
         finding=31,
+        of_client=True,
         title="One request timeout makes kafka-python's transactional producer unusable",
         advice="Create a new producer, and treat the outcome of the transaction as unknown.",
         signs={"client-gave-up(client-side)": producers.timeout_was_fatal},
@@ -321,12 +336,14 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-35",
         finding=35,
+        of_client=True,
         title="A large batch gets invented offsets with acks=0",
         advice="Ignore the offsets in the delivery reports of a producer with acks=0.",
     ),
     Defect(
         id="librdkafka-5280",
         finding=36,
+        of_client=True,
         title="A consumer crashes on a leader change",
         versions=Versions(since="3.7"),
         link=f"{LIBRDKAFKA}5280",
@@ -351,6 +368,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-38",
         finding=38,
+        of_client=True,
         title="Java's KIP-848 consumer commits records before they are processed",
         advice="Set enable.auto.commit=false, and commit after processing.",
         signs={"consume-skip(auto-polled)": groups.killed_with_records},
@@ -358,6 +376,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-40",
         finding=40,
+        of_client=True,
         title="A consumer fetches a revoked partition, and later returns those records",
         advice="Commit an offset for each partition before the group reads it.",
         signs={"consume-repeat(committed)": groups.fetched_while_revoked},
@@ -365,6 +384,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-41",
         finding=41,
+        of_client=True,
         title="A consumer rejoins its group before it has released its partitions",
         advice="Poll often, and make processing idempotent, when partitions are added.",
         signs={"double-owner(in-session)": groups.rejoined_while_revoking},
@@ -372,6 +392,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-42",
         finding=42,
+        of_client=True,
         title="A new producer's first records are acknowledged and lost",
         link="https://github.com/confluentinc/confluent-kafka-go/issues/921",
         advice="Treat a successful delivery report without an offset as an unknown outcome.",
@@ -380,6 +401,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-43",
         finding=43,
+        of_client=True,
         title="A producer returns to a deposed leader, and fails",
         advice=f"{_NEW_PRODUCER} during a network partition.",
         signs={"client-gave-up": producers.deposed_leader_saw_a_gap},
@@ -405,6 +427,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-46",
         finding=46,
+        of_client=True,
         title="Java's KIP-848 consumer throws IllegalStateException after a leader change",
         advice="The failed poll can skip records. Set enable.auto.commit=false, commit only the "
         "offsets of processed records, and resume from those after the exception.",
@@ -414,6 +437,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-5476",
         finding=47,
+        of_client=True,
         title="A consumer deadlocks when it bootstraps again",
         link=f"{LIBRDKAFKA}5476",
         advice="Set metadata.recovery.strategy=none if the brokers' addresses do not change, and "
@@ -425,6 +449,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-48",
         finding=48,
+        of_client=True,
         title="aiokafka commits a transaction that it has aborted",
         advice="Create a new producer after an authorization error in a transaction.",
         signs={"G1a": libraries.abort_was_not_sent},
@@ -432,6 +457,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-49",
         finding=49,
+        of_client=True,
         title="kafka-python keeps its position in a revoked partition",
         advice="Seek each partition to its committed offset in on_partitions_assigned, or make "
         "processing idempotent.",
@@ -440,6 +466,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-50",
         finding=50,
+        of_client=True,
         title="KafkaJS repeats records after a leader change",
         advice="Skip offsets that the consumer has processed since it last joined its group.",
         signs={
@@ -450,6 +477,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="kafkajs-598",
         finding=51,
+        of_client=True,
         title="KafkaJS's idempotent producer never recovers from a sequence error",
         link="https://github.com/tulios/kafkajs/issues/598",
         advice="Create a new producer after OUT_OF_ORDER_SEQUENCE_NUMBER or UNKNOWN_PRODUCER_ID.",
@@ -458,6 +486,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-52",
         finding=52,
+        of_client=True,
         title="KafkaJS acknowledges records that it never sends",
         advice="Unless acks=0, treat an empty result of send() as a failure, and create a new "
         "producer.",
@@ -467,6 +496,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-53",
         finding=53,
+        of_client=True,
         title="kafka-python drops a transactional request if it cannot connect to the coordinator",
         advice="Give each transactional call your own timeout, and then create a new producer.",
         signs={"client-stuck(transaction)": libraries.request_was_dropped},
@@ -474,6 +504,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="kafkajs-1303",
         finding=54,
+        of_client=True,
         title="A KafkaJS retry skips partitions that have moved",
         link="https://github.com/tulios/kafkajs/issues/1303",
         advice="Check that the result of send() names every partition that had records.",
@@ -481,6 +512,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="librdkafka-5301",
         finding=55,
+        of_client=True,
         title="A client forgets all brokers when they shut down together",
         link=f"{LIBRDKAFKA}5301",
         advice="Do not shut all brokers down at once. Replace a client whose statistics list no "
@@ -509,6 +541,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-58",
         finding=58,
+        of_client=True,
         title="kafka-python commits a transaction whose records have expired",
         advice="Call flush() and check the future of every send before the commit.",
         signs={"torn-transaction": libraries.batch_had_expired},
@@ -516,12 +549,14 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-59",
         finding=59,
+        of_client=True,
         title="kafka-python's poll spins while a heartbeat has no response",
         advice="Limit the memory of the consumer's process.",
     ),
     Defect(
         id="finding-60",
         finding=60,
+        of_client=True,
         title="aiokafka takes a failed offset fetch for a group without offsets",
         advice='Set auto_offset_reset="none" once the group has offsets.',
         signs={"lost-commit(in-sync)": libraries.fetch_error_was_ignored},
@@ -529,6 +564,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-61",
         finding=61,
+        of_client=True,
         title="A closed connection ends aiokafka's transactional producer",
         advice="Create a new producer, and treat the outcome of the transaction as unknown.",
         signs={"client-gave-up(client-side)": libraries.lookup_lost_its_connection},
@@ -545,6 +581,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="kafkajs-1630",
         finding=63,
+        of_client=True,
         title="A KafkaJS consumer stops for good after a failed coordinator lookup",
         link="https://github.com/tulios/kafkajs/issues/1630",
         advice="Listen for the CRASH event, and create a new consumer if its restart is false.",
@@ -573,6 +610,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-66",
         finding=66,
+        of_client=True,
         title="kafka-python never completes a rejoin that outlasts a poll",
         advice="Call partitions_for_topic() before the first poll, and use a long poll timeout.",
     ),
@@ -585,6 +623,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-68",
         finding=68,
+        of_client=True,
         title="sarama joins no group while one partition has no leader",
         advice="Use sarama 1.45.1 to 1.48.0 if a partition can be offline for long.",
         signs={"client-stuck(partition-offline)": libraries.join_needed_all_leaders},
@@ -594,6 +633,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-69",
         finding=69,
+        of_client=True,
         title="A reset TLS connection ends kafka-python's metadata refreshes",
         advice='Create a new client if it logs "Metadata refresh: failed [Errno".',
         signs={"client-stuck": libraries.metadata_loop_had_ended},
@@ -602,6 +642,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-70",
         finding=70,
+        of_client=True,
         title="kafka-python reports a commit for a transaction that its epoch bump has aborted",
         advice="Call flush() and check the future of every send before the commit.",
         signs=dict.fromkeys(
@@ -611,6 +652,7 @@ CURRENT_DEFECTS = (
     Defect(
         id="kafkajs-919",
         finding=71,
+        of_client=True,
         title="KafkaJS keeps a connection that never responds",
         link="https://github.com/tulios/kafkajs/issues/919",
         advice="Create a new client after repeated request timeouts.",
@@ -618,12 +660,14 @@ CURRENT_DEFECTS = (
     Defect(
         id="finding-72",
         finding=72,
+        of_client=True,
         title="KafkaJS retries a commit in a later generation",
         advice="Make processing idempotent.",
     ),
     Defect(
         id="finding-73",
         finding=73,
+        of_client=True,
         title="KafkaJS joins no group while one partition has no leader",
         advice="No workaround is known.",
     ),

@@ -25,6 +25,8 @@ class Defect:
         id: an upstream id, or `finding-N` after its number in docs/results/findings.md. It never
             changes.
         finding: that number; 0 for a row of the table of old versions.
+        of_client: the cause is in a client library or in its use, and not in the brokers.
+        follows_from: the field of the contract, if any, whose low value has this intended effect.
         versions: the broker versions on which it can match.
         backports: the first release with the fix on each older branch within `versions`.
         of_protocol: an upgrade changes this behaviour only once it is finalized.
@@ -42,6 +44,8 @@ class Defect:
 
     id: str
     finding: int = 0
+    of_client: bool = False
+    follows_from: str = ""
     title: str
     versions: Versions = field(default_factory=Versions)
     backports: tuple[str, ...] = ()

@@ -67,7 +67,7 @@ def _result(record: RunRecord) -> str:
     if not record.verified:
         return "This run has no verdict yet."
     if undecided := record.ruled("unknown"):
-        return f"{finding(*undecided[0])}; it is not known whether the contract permits this."
+        return _as_undecided(record, *undecided[0])
     if report.verdict is Verdict.UNKNOWN:
         return f"Nothing forbidden was found among {acked}, but VALID needs more evidence."
     if of_mirror := mirror_sentences.valid_lead(record, _confirmed_count(record)):
@@ -93,6 +93,13 @@ def _leads_with_permitted(record: RunRecord) -> bool:
     return record.report.verdict is Verdict.VALID and (
         "lost-write" in names or bool(control_note(record))
     )
+
+
+def _as_undecided(record: RunRecord, name: str, anomaly: AnomalyFinding) -> str:
+    codes = {each.code for each in record.report.reason_details if each.anomaly == name}
+    if ReasonCode.OWN_CLIENT_DEFECT in codes:
+        return f"{finding(name, anomaly)}, because of a known defect of the run's own client."
+    return f"{finding(name, anomaly)}; it is not known whether the contract permits this."
 
 
 def _as_permitted(name: str, anomaly: AnomalyFinding) -> str:

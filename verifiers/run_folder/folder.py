@@ -112,6 +112,13 @@ class RunInput:
         return None if self.info.client is None else ClientLibrary.parse(self.info.client)
 
     @property
+    def has_own_client(self) -> bool:
+        """Whether the run shows that the user chose no client, not even `--client librdkafka`."""
+        settings = self.info.settings
+        is_recorded = settings is not None or self.info.claim is not None
+        return is_recorded and self.info.client is None and not (settings or {}).get("client")
+
+    @property
     def clients_log_disconnects(self) -> bool:
         """Whether the clients' logs show when they closed a connection, as librdkafka's do."""
         return (client := self.client) is None or client.kind == "librdkafka"

@@ -21,6 +21,7 @@ from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 from verifiers.verdict.attempts import counted_faults
 from verifiers.verdict.fault_evidence import evidence_summary
 from verifiers.verdict.findings import finding_of, other_counts
+from verifiers.verdict.own_client import OwnClientRules
 from verifiers.verdict.rulings import circumstances_of, rule_at_the_time
 
 _EXITS = "broker-ended"
@@ -36,6 +37,7 @@ def evaluate_findings(
     found: CheckResults,
     loss_causes: Sequence[LossCause] = (),
     circumstances: Circumstances | None = None,
+    own_client: OwnClientRules | None = None,
 ) -> dict[str, AnomalyFinding]:
     """Apply the contract to every anomaly that was found; the most severe comes first.
 
@@ -49,6 +51,9 @@ def evaluate_findings(
             group: rule_at_the_time(CHECKERS[name].chapter, group, circumstances, run, found)
             for group in found.groups_of(name)
         }
+        for group, rule in rules.items():
+            if own_client and rule.ruling == "forbidden":
+                rules[group] = own_client.get((name, group[0] or ""), rule)
         if (_EXITS, DELETED) in found.counts and name != _EXITS:
             rules = {key: _UNPLANNED if r.ruling == "forbidden" else r for key, r in rules.items()}
         findings[name] = finding_of(name, rules, found, loss_causes if name == "lost-write" else ())

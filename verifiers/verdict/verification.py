@@ -12,6 +12,7 @@ from pyspark.sql import DataFrame, SparkSession
 
 from harness.core.app.model import FEED
 from harness.core.errors import HistoryUnreadable
+from harness.core.verdict import Verdict
 from harness.journals.faults import by_decision
 from harness.journals.parsing import as_unreadable
 from harness.journals.verdict import Report
@@ -78,6 +79,7 @@ from verifiers.verdict.error_table import error_table
 from verifiers.verdict.failure_keys import with_every_failure
 from verifiers.verdict.fingerprint import fingerprint_ids
 from verifiers.verdict.loaded_run import LoadedRun
+from verifiers.verdict.own_client import OwnClientRules, own_client_rules, with_own_client_reasons
 
 
 class Stopwatch(dict[str, float]):
@@ -386,7 +388,6 @@ class Verification:
         replicas = results.compared.verdict_on(member)
         located, lost_by_cause_id = results.located.get(member.number, Losses({}, {}))
         loss_causes = counted_causes(loaded.timeline.rows["loss_causes"], lost_by_cause_id)
-        findings = evaluate_findings(run, found, loss_causes, loaded.circumstances)
         events = loaded.events
         events.sends = sends
         felt = effects(events, _latencies(lanes), {fault.id: fault.proven for fault in run.faults})
@@ -413,17 +414,13 @@ class Verification:
             checked, events, loaded.windows, loaded.circumstances
         )
         rule_results = apply_rules(evidence)
-        reasons = reasons_not_valid(run, findings, known, rule_results, replicas.reasons)
-        report = Report(
+        measured = Report(
             run=run.info.run or run.path.name,
             scenario=run.info.scenario,
             seed=run.info.seed,
             kafka=run.kafka,
-            verdict=verdict_of(findings, reasons),
-            reasons=tuple(reason.text for reason in reasons),
-            reason_details=reasons,
+            verdict=Verdict.UNKNOWN,
             loss_causes=loss_causes,
-            anomalies=findings,
             counts=counts,
             faults=tuple(
                 replace(fault, felt=felt[fault.id].felt, signs=felt[fault.id].signs)
@@ -431,7 +428,6 @@ class Verification:
             ),
             skipped_steps=run.info.skipped_steps,
             situations=reached(events),
-            error_table=error_table(events, findings),
             adequacy={name: result.to_json() for name, result in rule_results.items()},
             checkers=found.checkers,
             not_checked={
@@ -445,20 +441,37 @@ class Verification:
             timeline=loaded.timeline.document,
             metrics={METRIC: causes(sends.unknown, txns)},
             group=run.group.to_json() if run.group else {},
-            app=with_cases(results.features[APPLICATION].app[member.number], run, findings)
-            if run.app
-            else {},
             mirror=cast("MirrorSection", evidence.figures.get(MIRROR, {})),
-            liveness=evaluate_liveness(
+        )
+
+        def with_verdict(own_client: OwnClientRules) -> Report:
+            findings = evaluate_findings(run, found, loss_causes, loaded.circumstances, own_client)
+            reasons = reasons_not_valid(run, findings, known, rule_results, replicas.reasons)
+            liveness = evaluate_liveness(
                 run.info.available_within_s,
                 loaded.timeline.document,
                 found.counts,
                 lanes.widest_gap,
                 findings,
             )
-            | {"outages": lanes.outages_during(by_decision(run.journal))},
-        )
-        report = with_defects(with_every_failure(report, run.path), events)
+            decided = replace(
+                measured,
+                verdict=verdict_of(findings, reasons),
+                reasons=tuple(reason.text for reason in reasons),
+                reason_details=reasons,
+                anomalies=findings,
+                error_table=error_table(events, findings),
+                app=with_cases(results.features[APPLICATION].app[member.number], run, findings)
+                if run.app
+                else {},
+                liveness=liveness | {"outages": lanes.outages_during(by_decision(run.journal))},
+            )
+            return with_every_failure(decided, run.path)
+
+        # The catalogue explains only what the contract forbids.
+        report = with_defects(with_verdict({}), events)
+        if own_client := own_client_rules(report, run):
+            report = with_own_client_reasons(with_verdict(own_client), strict=report)
         return replace(
             report,
             fingerprints=fingerprint_ids(report, run),

@@ -207,7 +207,7 @@ def scenario_for(
     client: str, guarantee: Guarantee, given: RunSettings, make: MakeScenario
 ) -> Scenario:
     """Return the scenario of a cell, or raise UsageError if the library does not support it."""
-    given = given.replace(client=None if client == INSTALLED else client)
+    given = given.replace(client=client)
     contract = make(_SIMPLEST.settings | given).contract
     if not guarantee.is_promised(contract):
         raise UsageError(f"It needs {guarantee.needs}, and the contract is {contract}.")

@@ -111,6 +111,8 @@ class ScenarioResult:
         stopped: whether the run was interrupted because its campaign ended.
         leader_changes: the number of moments at which leaders of the run's topics changed.
         preceding_steps: by the id of one of the `broker_exceptions`, the step before it.
+        own_client_defects: by undecided anomaly, the known defects of the run's own client that
+            explain it.
     """
 
     settings: Mapping[str, Any]
@@ -143,6 +145,7 @@ class ScenarioResult:
     preceding_steps: Mapping[str, PrecedingStep] = field(default_factory=dict)
     leader_changes: int = 0
     upgrade_to: str = ""
+    own_client_defects: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     def __str__(self) -> str:
         matches = f" · matches {', '.join(self.defects)}" if self.defects else ""
@@ -152,7 +155,8 @@ class ScenarioResult:
     @property
     def defects(self) -> list[str]:
         """The ids of the known defects that its violations match."""
-        return sorted({name for each in self.fingerprints for name in each.defects})
+        matches = (*(each.defects for each in self.fingerprints), *self.own_client_defects.values())
+        return sorted({name for names in matches for name in names})
 
     @property
     def ended(self) -> str:
@@ -169,7 +173,11 @@ class ScenarioResult:
     @property
     def undecided(self) -> list[str]:
         """The anomalies that may be violations, which no other run can rule out."""
-        return [name for name, each in self.anomalies.items() if each.undecided_count]
+        return [
+            name
+            for name, each in self.anomalies.items()
+            if each.undecided_count and name not in self.own_client_defects
+        ]
 
     @property
     def doubts(self) -> tuple[str, ...]:
@@ -397,6 +405,13 @@ def _result_of_run(
         preceding_steps=preceding_steps(
             result.run_dir.path, report.broker_exceptions, info.origin_ns or 0
         ),
+        own_client_defects={
+            reason.anomaly: tuple(
+                dict.fromkeys(m.id for m in report.known_defects if m.anomaly == reason.anomaly)
+            )
+            for reason in report.reason_details
+            if reason.code is ReasonCode.OWN_CLIENT_DEFECT and reason.anomaly
+        },
         leader_changes=_leader_changes(result.run_dir),
         kafka_by_anomaly={
             r.anomaly: r.kafka for r in report.reason_details if r.anomaly and r.kafka

@@ -8,6 +8,7 @@ from importlib import import_module
 from typing import Any, Generic, TypeVar
 
 from harness.core.app.model import APP_WORKLOAD
+from harness.core.clients.library import INSTALLED
 from harness.core.contract import Contract
 from harness.core.deployment.spec import KUBERNETES_FIELDS, ClusterSpec
 from harness.core.fault import describe
@@ -161,12 +162,13 @@ def settings_of(scenario: Scenario) -> RunSettings:
         names = (*(KUBERNETES_FIELDS if cluster["kubernetes"] else own), "client_config")
         cluster = {name: cluster[name] for name in names}
     of_mix = (*SCHEDULE_FIELDS, "calm_share") if isinstance(schedule, Mix) else ()
+    own_client = INSTALLED if scenario.tests_own_client else None
     return with_workload_fields(
         RunSettings(
             scenario=scenario.name,
             steps=explicit_steps(schedule),
             workload_name=WORKLOADS.name_of(scenario.workload),
-            client=None if scenario.client is None else str(scenario.client),
+            client=own_client if scenario.client is None else str(scenario.client),
             cluster=Section(cluster),
             contract=Section(asdict(scenario.contract)),
             faults=Section(_values(schedule, of_mix) | _values(scenario, settings_in(Scenario))),
