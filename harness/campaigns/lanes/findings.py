@@ -174,9 +174,7 @@ def findings_of(outcomes: Sequence[Outcome], known: AcceptedFindings) -> list[Fi
             continue
         is_known = known.covers(result)
         violation = next(
-            each
-            for each in result.fingerprints
-            if is_known or not known.of(each, kafka=result.kafka)
+            each for each in result.fingerprints if is_known or not known.in_run(each, result)
         )
         alike = [f for f in findings if f.is_known == is_known and outcome.shows(f.violation)]
         if lane.again:

@@ -47,7 +47,7 @@ def _row(store: Path, group: ShardGroup, known: AcceptedFindings) -> SearchRow:
     findings: dict[tuple[Fingerprint, bool], tuple[Fingerprint, str, bool]] = {}
     for result in results:
         for each in result.fingerprints:
-            is_known = known.of(each, kafka=result.kafka) is not None
+            is_known = known.in_run(each, result) is not None
             findings.setdefault((each, is_known), (each, result.run, is_known))
     verdict = known.verdict_of_search(results, is_complete=not gaps)
     gaps += known.gaps_of_search(results) if verdict is Verdict.UNKNOWN else []

@@ -45,7 +45,7 @@ def newly_shown_by(result: ScenarioResult, known: AcceptedFindings) -> frozenset
     """Return `shown_by` without the anomalies and kinds of which every finding is known."""
     names_by_known: dict[bool, set[str]] = {True: set(), False: set()}
     for each in result.fingerprints:
-        is_known = known.of(each, kafka=result.kafka) is not None
+        is_known = known.in_run(each, result) is not None
         names_by_known[is_known] |= {each.anomaly, f"{each.anomaly}({each.kind})"}
     return shown_by(result) - (names_by_known[True] - names_by_known[False])
 

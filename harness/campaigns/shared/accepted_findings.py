@@ -15,7 +15,7 @@ from harness.core.version import numbers
 from verifiers.catalogue.matching import DEFECTS
 from verifiers.verdict.fingerprint import Fingerprint
 
-_CONCLUSIVE_SHARE = 0.2
+_CONCLUSIVE_OF_ALL, _CONCLUSIVE_OF_WORKLOAD = 0.5, 0.2
 _BOUND = re.compile(r"(<|>=)?(\d+(?:\.\d+)*)")
 
 
@@ -88,7 +88,7 @@ class AcceptedFindings:
     def in_run(self, fingerprint: Fingerprint, result: ScenarioResult) -> Known | None:
         """Return the entry for a finding in one run. Only some runs may match the catalogue."""
         own = next((each for each in result.fingerprints if each == fingerprint), fingerprint)
-        return self.of(own, kafka=result.kafka)
+        return self.of(own, kafka=result.kafka) or _by_limit_of_lane(own, result)
 
     def is_expired(self, entry: Known) -> bool:
         return entry.until is not None and entry.until < self.today
@@ -98,13 +98,16 @@ class AcceptedFindings:
 
         A stopped run without a new finding is neutral, because the campaign's state accounts for
         it. An INVALID run whose findings are all known contributes the verdict that it would have
-        without them.
+        without them. With `builtin`, that also holds for the known defects of a run's own client.
         """
         if result.is_inconclusive_stop or (result.stopped and self.covers(result)):
             return Verdict.VALID
-        if result.verdict is not Verdict.INVALID or not self.covers(result):
+        excused = len(result.own_client_defects) if self.builtin and not result.control else 0
+        is_known = self.covers(result) if result.verdict is Verdict.INVALID else bool(excused)
+        if not is_known:
             return result.verdict
-        return Verdict.UNKNOWN if result.doubts else Verdict.VALID
+        # Each of those anomalies is one reason.
+        return Verdict.UNKNOWN if len(result.doubts) > excused else Verdict.VALID
 
     def verdict_of_search(self, results: Sequence[ScenarioResult], *, is_complete: bool) -> Verdict:
         """INVALID for a new finding; VALID if the search is complete and has no gaps."""
@@ -119,7 +122,7 @@ class AcceptedFindings:
 
         A run that lacks evidence is tried again, and one of its attempts must be conclusive. The
         last runs are verified too late for that. They are excused if they are at most half.
-        A lane that was only too short counts only towards the share of its workload.
+        A lane that was only too short counts only towards the share of conclusive lanes.
         """
         ended = [each for each in results if not (each.stopped or _is_only_short(each))]
         settled = {_plan_of(r) for r in ended if r.run and self.verdict(r) is Verdict.VALID}
@@ -131,17 +134,21 @@ class AcceptedFindings:
                 f"The search is inconclusive: {len(lacking):,} of {len(ended):,} runs lack "
                 f"evidence. The last: {' '.join((unexcused or lacking)[-1].doubts[:1])}"
             )
-        return [*gaps, *self._gaps_of_workloads(results)]
+        return [*gaps, *self._gaps_of_lanes(results)]
 
-    def _gaps_of_workloads(self, results: Sequence[ScenarioResult]) -> Iterator[str]:
-        lanes = (each for each in firsts(results) if DESIGN in each.settings)
-        for name, own in by_key(lanes, lambda lane: lane.workload).items():
+    def _gaps_of_lanes(self, results: Sequence[ScenarioResult]) -> Iterator[str]:
+        lanes = [each for each in firsts(results) if DESIGN in each.settings]
+        groups = [
+            (f"lanes of {name}", own, _CONCLUSIVE_OF_WORKLOAD)
+            for name, own in by_key(lanes, lambda lane: lane.workload).items()
+        ]
+        for title, own, share in [*groups, ("lanes", lanes, _CONCLUSIVE_OF_ALL)] if lanes else ():
             verdicts = [self.verdict(each) for each in own if each.run and not each.stopped]
             conclusive = sum(verdict is not Verdict.UNKNOWN for verdict in verdicts)
-            if conclusive < max(1, _CONCLUSIVE_SHARE * len(verdicts)):
+            if conclusive < max(1, share * len(verdicts)):
                 yield (
-                    f"{conclusive:,} of {len(verdicts):,} lanes of {name} were conclusive, which "
-                    "is too few. Use a longer --budget or --duration."
+                    f"{conclusive:,} of {len(verdicts):,} {title} were conclusive, which is too "
+                    "few. Use a longer --budget or --duration."
                 )
 
     def lacks_evidence(self, result: ScenarioResult) -> bool:
@@ -158,7 +165,7 @@ class AcceptedFindings:
     def covers(self, result: ScenarioResult) -> bool:
         """Return whether a run has findings, and all of them are known."""
         return bool(result.fingerprints) and all(
-            self.of(each, kafka=result.kafka) for each in result.fingerprints
+            self.in_run(each, result) for each in result.fingerprints
         )
 
 
@@ -170,6 +177,15 @@ def _is_only_short(result: ScenarioResult) -> bool:
 def _plan_of(result: ScenarioResult) -> object:
     # The shards of a search have the same numbers, but other seeds.
     return result.settings.get("number"), result.settings.get("seed")
+
+
+def _by_limit_of_lane(fingerprint: Fingerprint, result: ScenarioResult) -> Known | None:
+    """Accept the intended effect of a limit that a lane has drawn, and the user has not set."""
+    drawn = dict(result.settings.get(DESIGN, {}).get("choices", ()))
+    is_intended = all(
+        name in DEFECTS and DEFECTS[name].follows_from in drawn for name in fingerprint.defects
+    )
+    return _from_catalogue(fingerprint) if is_intended else None
 
 
 def _from_catalogue(fingerprint: Fingerprint) -> Known | None:

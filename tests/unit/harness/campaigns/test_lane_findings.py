@@ -174,6 +174,34 @@ def test_a_lane_is_attempted_again_only_if_that_can_help(result, attempt):
     assert Outcome(result).next_attempt(NONE_KNOWN) == attempt
 
 
+@pytest.mark.parametrize(("conclusive", "verdict"), [(5, Verdict.VALID), (4, Verdict.UNKNOWN)])
+def test_a_search_is_not_valid_if_most_of_its_lanes_are_unknown(conclusive, verdict):
+    results = [outcome(lane(n), False).result for n in range(conclusive)]
+    results += [unknown(lane(n), is_thin=True) for n in range(conclusive, 10)]
+
+    assert NONE_KNOWN.verdict_of_search(results, is_complete=True) is verdict
+
+
+@pytest.mark.parametrize(
+    ("choices", "defects", "is_known"),
+    [
+        ({"delivery_timeout_ms": 3000}, ("librdkafka-4953",), True),
+        ({"retries": 3}, ("librdkafka-4953",), False),
+        ({"delivery_timeout_ms": 3000}, ("librdkafka-4953", "finding-8"), False),
+        ({"delivery_timeout_ms": 3000}, (), False),
+    ],
+)
+def test_the_intended_effect_of_a_lanes_own_limit_is_no_new_finding(choices, defects, is_known):
+    limited = replace(lane(), design=replace(lane().design, choices=choices))
+    duplicate = Fingerprint(anomaly="duplicate", kind="log", defects=defects)
+    result = replace(outcome(limited, is_found=True).result, fingerprints=(duplicate,))
+
+    (finding,) = findings_of([Outcome(result)], NONE_KNOWN)
+
+    assert finding.is_known == is_known
+    assert (NONE_KNOWN.verdict_of_search([result], is_complete=True) is Verdict.VALID) == is_known
+
+
 @pytest.mark.parametrize(
     ("second", "verdict"), [("consumer_group", Verdict.VALID), ("send_poll", Verdict.UNKNOWN)]
 )
@@ -183,6 +211,7 @@ def test_each_workload_needs_a_conclusive_lane(second, verdict, tmp_path):
         for n, name in enumerate(("send_poll", second), start=1)
     ]
     results += [unknown(lane(n), is_thin=True, workload="consumer_group") for n in (3, 4, 5)]
+    results += [replace(outcome(lane(6), False).result, workload="send_poll")]
 
     summary = LaneSummary(
         seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
