@@ -75,6 +75,8 @@ def contract_for_client(
     any_since = adapter.any_in_flight_since
     if contract.idempotent and (any_since is None or _is_before(client, any_since)):
         fixed["max_in_flight"] = usual.max_in_flight
+    if contract.idempotent and adapter.idempotence_needs_retries:
+        fixed["retries"] = None
     condition = "With idempotence, " if contract.idempotent else ""
     _reject_other_values(fixed, stated, reason=f"{condition}{client} has")
     for name in _TUNING:

@@ -39,6 +39,7 @@ class Adapter:
         idempotent: the settings of an idempotent producer. Its `max_in_flight` is the only one
             that the library allows or recommends. None: no idempotence.
         any_in_flight_since: the first release whose idempotent producer takes any from 1 to 5.
+        idempotence_needs_retries: it promises idempotence only with unlimited retries.
         keys: the settings, by Java's names, that the adapter passes to the library, besides acks,
             idempotence, compression and security.
         assignors: the first release with each `--assignor`. The first entry is the default.
@@ -63,6 +64,7 @@ class Adapter:
     assignors: Mapping[str, Version]
     auto_commit: Literal["auto-delivered", "auto-polled"]
     any_in_flight_since: Version | None = None
+    idempotence_needs_retries: bool = False
     transactions: bool = True
     offsets_in_transactions: bool = True
     static_members_since: Version | None = _ALWAYS
@@ -171,6 +173,8 @@ _ADAPTERS = (
             acks="all", idempotence=False, retries=5, max_in_flight=UNLIMITED_IN_FLIGHT
         ),
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
+        # KafkaJS's documentation, Transactions.
+        idempotence_needs_retries=True,
         keys=(
             *_COMMON_KEYS, "retries", _IN_FLIGHT, "batch.size", "fetch.max.bytes",
             "socket.connection.setup.timeout.ms",

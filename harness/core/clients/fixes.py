@@ -48,6 +48,12 @@ CLIENT_FIXES = (
         anomalies=("app-missing", "lost-write"),
     ),
     ClientFix(
+        library="sarama", issue="IBM/sarama commit d7f28492", fixed="1.61.1",
+        effect="a transactional producer fails for good if InitProducerId gets "
+        "CONCURRENT_TRANSACTIONS, as it often does just after an abort",
+        anomalies=("client-gave-up",),
+    ),
+    ClientFix(
         library="librdkafka", issue="librdkafka pull request 4433", since="2.1.0", fixed="2.3.0",
         effect="after quick leader changes, a consumer repeats OffsetForLeaderEpoch without end",
         anomalies=("app-stuck", "client-stuck"),

@@ -36,6 +36,15 @@ def values_of(client, key):
     return {kafka_config(c.settings["config"]).get(key) for c in clients}
 
 
+def test_kafkajs_is_held_to_idempotence_only_with_unlimited_retries():
+    contracts = [scenario.contract for _, scenario in lanes("kafkajs", 18)]
+
+    assert {each.retries for each in contracts if each.idempotent} == {None}
+    assert {each.retries for each in contracts if not each.idempotent} & {1, 2, 3}
+    with pytest.raises(UsageError, match="has retries=unlimited: leave out --retries"):
+        configure(settings(client="kafkajs", retries=3))
+
+
 @pytest.mark.parametrize("name", in_gate(1, sorted(ADAPTERS)))
 def test_lanes_vary_everything_that_an_adapter_accepts(name):
     adapter = ADAPTERS[name]

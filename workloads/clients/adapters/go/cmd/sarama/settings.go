@@ -12,6 +12,9 @@ import (
 	"kafka-chaos/adapters/protocol"
 )
 
+// As in the Java client.
+const joinMargin = 5 * time.Second
+
 var assignors = map[string]func() sarama.BalanceStrategy{
 	"RangeAssignor":      sarama.NewBalanceStrategyRange,
 	"RoundRobinAssignor": sarama.NewBalanceStrategyRoundRobin,
@@ -70,6 +73,10 @@ func configureConsumer(c *sarama.Config) {
 	millis("heartbeat.interval.ms", &group.Heartbeat.Interval)
 	// Applies only to rebalances: a member that stops polling stays in the group.
 	millis("max.poll.interval.ms", &group.Rebalance.Timeout)
+	if _, isMember := config["heartbeat.interval.ms"]; isMember {
+		// sarama has one timeout for all responses, and that of a JoinGroup may take a whole rebalance.
+		c.Net.ReadTimeout = max(c.Net.ReadTimeout, group.Rebalance.Timeout+joinMargin)
+	}
 	group.InstanceId = config["group.instance.id"]
 	// The default Version of older releases has no static membership.
 	if group.InstanceId != "" && !c.Version.IsAtLeast(sarama.V2_3_0_0) {
