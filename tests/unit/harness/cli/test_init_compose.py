@@ -204,6 +204,7 @@ def test_a_remedy_that_is_a_setting_of_the_run_is_noted_in_the_draft(init, valid
         key: text.replace("PLAINTEXT", "SASL_PLAINTEXT") for key, text in variables.items()
     }
     variables["KAFKA_SASL_ENABLED_MECHANISMS"] = "PLAIN"
+    variables["KAFKA_AUTHORIZER_CLASS_NAME"] = "StandardAuthorizer"
     login = (
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=a\nsasl.password=b"
     )
