@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 from harness.app_records.check import sample_records
 from harness.configuration.app_checklist import APP_SCENARIO, choose_plan
 from harness.configuration.app_settings import check_app, with_app_faults
+from harness.configuration.broker_check import check_broker_limits
 from harness.configuration.broker_defaults import overridden_defaults
 from harness.configuration.client_capabilities import (
     Unsupported,
@@ -132,6 +133,7 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
         **limits | {"skip": skipped_names(scenario.skip, limits.get("skip"))},
     )  # fmt: skip
     check_client_settings(scenario)
+    check_broker_limits(scenario, compose_file)
     check_app(scenario)
     check_mirror(scenario)
     for warning in overridden_defaults(scenario, settings.get("config") or (), compose_file):

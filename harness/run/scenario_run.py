@@ -19,7 +19,7 @@ from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.needs import cluster_to_start, doctor_checks
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import ClusterBroken, WaitTimeout
+from harness.core.errors import WaitTimeout
 from harness.core.fault import brief
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, longest_outage_s
@@ -52,11 +52,10 @@ from harness.run.preparation import prepare_faults
 from harness.run.progress_watch import ProgressWatch
 from harness.run.replica_limit import expected_replica_bytes
 from harness.run.share_progress import ShareProgress, configure_share_group
+from harness.run.steady import await_steady
 from harness.run.step_limits import WIND_DOWN_S, StepLimits
 from harness.run.user_commands import commands_of
 
-_STEADY_S = 180.0
-"""Timeout for clients to start. Six Java clients can need 62 s on two busy cores."""
 _WORKING_S = 120.0
 """Timeout for a healed cluster to serve every producer again.
 
@@ -199,7 +198,7 @@ class ScenarioRun:
         with context.phase("steady"):
             per_process = workload_hooks(workload).clients_per_process
             context.start_clients(workload.clients(self.contract), per_process=per_process)
-            _await_steady(context)
+            await_steady(context)
         progress_watch = ProgressWatch(context)
         context.await_progress = progress_watch.await_progress
         context.await_pause = progress_watch.await_pause
@@ -471,27 +470,3 @@ def _await_read(context: RunContext) -> None:
         is_read, timeout_s=_READ_S, stop=context.stop, interval_s=_POLL_S,
         what="consumers to reach the end of the logs",
     )  # fmt: skip
-
-
-def _await_steady(context: RunContext) -> None:
-    producers = [client for client in context.clients if client.spec.role == "producer"]
-    consumers = [client for client in context.clients if client.spec.role == "consumer"]
-
-    def is_steady() -> bool:
-        context.report_counts()
-        for client in context.clients:
-            if failure := client.failure():
-                raise ClusterBroken(failure)
-        return all(client.counts.get("ok", 0) > 0 for client in producers) and (
-            not consumers or sum(client.counts.get("polled", 0) for client in consumers) > 0
-        )
-
-    try:
-        wait_until(
-            is_steady, timeout_s=min(_STEADY_S, context.wait_limit_s), stop=context.stop,
-            interval_s=0.2,
-            what="the first acknowledgement for every producer, and the first record polled",
-        )  # fmt: skip
-    except WaitTimeout as error:
-        if not context.stop.is_set():
-            raise ClusterBroken(f"The cluster was unhealthy before any fault: {error}") from error
