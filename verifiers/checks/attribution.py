@@ -18,6 +18,7 @@ from verifiers.facts.causes.matching import (
     with_windows,
 )
 from verifiers.facts.causes.time_limits import with_machine_delay
+from verifiers.oracle.causes import Effect
 from verifiers.oracle.circumstances import Circumstances
 from verifiers.run_folder.shared_job import JobRun, number_by_process, number_column
 from verifiers.spark.arrow import frame_of
@@ -28,6 +29,7 @@ _NEEDS_SCHEMA = struct(
     needs=MapType(TEXT, struct(rank=INT, within_ns=LONG, is_lasting=BOOL)),
 )  # fmt: skip
 """By run, anomaly and kind: the causes that permit it, with the position of their rule."""
+_JUMPS = ("poll-skip", "nonmonotonic-poll")
 
 
 def attributed(
@@ -118,4 +120,20 @@ def _explains(window: Column) -> Column:
         & (window["effect"].isNull() | window["effect"].eqNullSafe(effect))
         & F.coalesce(F.col("offset") >= window["lowest_offset"], F.lit(True))
         & F.coalesce(F.col("offset") < window["end_offset"], F.lit(True))
+        & (~F.col("anomaly").isin(*_JUMPS) | _can_move_position(window, effect))
     )
+
+
+def _can_move_position(window: Column, effect: Column) -> Column:
+    """Return whether a truncation can have caused a jump between two polls.
+
+    The consumer may have fetched far ahead of the earlier record, which can therefore be intact.
+    """
+    is_reset = effect.eqNullSafe(Effect.OFFSET_RESET.value) | (F.col("offset") == 0)
+    is_to_intact_log = ~is_reset & (F.col("offset") < window["kept_below"])
+    # The span has a start only if the final log has the earlier record.
+    after_offset = F.try_element_at("detail", F.lit("after_offset")).try_cast("long")
+    has_got_over = (after_offset >= window["new_from"]) & (
+        F.col(SPAN)["since_ns"] > window["to_ns"]
+    )
+    return ~F.coalesce(is_to_intact_log | has_got_over, F.lit(False))

@@ -39,7 +39,8 @@ _REBALANCED = Reason(
 )
 _RESTARTED = Reason(
     "After an unclean election the log may end below a consumer's position, and the consumer then "
-    "applies auto.offset.reset.",
+    "returns to where the logs diverge, or applies auto.offset.reset. That explains no other jump "
+    "into the intact log, and none once the consumer has read from the new leader's log.",
     "KIP-320",
 )
 _RESET_BY_OLD_LEADER = Reason(

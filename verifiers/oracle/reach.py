@@ -59,7 +59,8 @@ WITHOUT_KIND: Mapping[tuple[Excuse, ...], str] = {
 
 WITHOUT_EFFECT: Mapping[tuple[Excuse, ...], str] = {
     (Cause.LOSS, *_LOSSES, Cause.NO_COMMIT): (
-        "The window has offsets only if the run shows where the log continued, or a first commit."
+        "The window has offsets only if the run shows where the log continued, or a first commit. "
+        "That of an unclean election limits only the jumps between polls by their offsets."
     ),
     (*_INTERNAL, Cause.KAFKA_LOSS, Cause.STORE_LOSS): "The lost state may concern any record.",
     (*_RETRIES, Cause.RECONNECT): "A client may repeat any request that is in flight.",

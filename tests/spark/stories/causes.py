@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from tests.batches import idempotent, value_of
+from tests.batches import idempotent, v2, value_of
 from tests.spark import app_runs
 from tests.spark import ownership_reference as owning
 from tests.spark import share_reference as sharing
@@ -100,6 +100,36 @@ def unclean_elections():
             if anomaly != "client-gave-up" or "others" not in leaders:
                 title = f"{anomaly} with unclean election on, and {name}"
                 yield case(title, anomaly, ruling, ops, journals(KILL, **leaders), UNCLEAN_ON)
+
+
+def jumps_after_unclean_elections():
+    """Broker 2 has left the ISR at offset 2, and leads from offset 3 on. A member keeps reading."""
+    assigned = event(9, "rebalance", op=0, topic=TOPIC, partition=0, detail="assigned")
+    files = journals(KILL, leaders=unclean(190, 205), watermarks=[(189, 2)])
+    content = b"".join(
+        v2(first, [value_of(1, n) for n in range(first, first + 3)], epoch=epoch)
+        for epoch, first in ((0, 0), (1, 3))
+    )
+    disks = alike(Disk(content=content, epochs=((0, 0), (1, 3))))
+    caused = permitted("unclean-election")
+    for name, ruling, before, before_s, after in (
+        ("is reset to the start", caused, 2, 204, 0),
+        ("is reset to the end", caused, 1, 204, 5),
+        ("returns to where the logs may diverge", caused, 3, 204, 2),
+        ("goes back into the intact log", FORBIDDEN, 2, 204, 1),
+        ("skips a record of the new log", FORBIDDEN, 3, 215, 5),
+        ("starts over from the new log", FORBIDDEN, 4, 215, 0),
+    ):
+        ops = [
+            at(100, assigned),
+            *sent(*range(6), from_s=180),
+            at(before_s, given(9, 1, *range(before + 1))),
+            at(220, given(9, 2, after)),
+            read(*range(6)),
+        ]
+        anomaly = "poll-skip" if after > before else "nonmonotonic-poll"
+        title = f"after an unclean election, a member {name}"
+        yield case(title, anomaly, ruling, ops, files, UNCLEAN_ON, subscribed=[9], disks=disks)
 
 
 def resets_of_members():
@@ -626,6 +656,7 @@ def deletions():
 
 STORIES = (
     *unclean_elections(),
+    *jumps_after_unclean_elections(),
     *resets_of_members(),
     *targets_of_resets(),
     *former_owners(),

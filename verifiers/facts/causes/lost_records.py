@@ -30,6 +30,7 @@ from verifiers.facts.causes.window import (
 from verifiers.facts.history.recorded import ANY_PARTITION
 from verifiers.oracle.causes import INTERNAL_LOSSES, Cause
 from verifiers.run_folder.folder import TopicPartition, partition_name
+from verifiers.run_folder.retention import compacted_topics, expiring_topics
 
 Row = Mapping[str, Any]
 """A row of the `loss_causes` frame."""
@@ -54,7 +55,7 @@ def lost_records(events: RunEvents, loss_causes: Sequence[Row]) -> Iterator[Caus
             }
             yield from (unknown_window(cause, what, tp) for cause in causes if causes[cause])
         elif contract.unclean_election:
-            yield from _unclean_elections(events, tp)
+            yield from _with_offsets(events, tp, loss_causes)
     for row in loss_causes:
         # A record that no broker has read had no offset, and no client has seen it.
         if row["partition"] == ANY_PARTITION or row["cause"].code is LossCode.CONNECTION_CLOSED:
@@ -83,6 +84,26 @@ def lost_state(events: RunEvents) -> Iterator[CauseWindow]:
         for window in windows:
             if window.tp in wanted:
                 yield replace(window, tp=None, from_ns=window.at_ns - _IN_FLIGHT_NS)
+
+
+def _with_offsets(
+    events: RunEvents, tp: TopicPartition, loss_causes: Sequence[Row]
+) -> Iterator[CauseWindow]:
+    """Yield a partition's unclean elections, with the offsets between which its log diverged."""
+    # Where records are removed, a reset to the log's start cannot be told from another jump.
+    removing = (*compacted_topics(events.run), *expiring_topics(events.run))
+    is_complete = all(topic.name != tp[0] for topic in removing)
+    changes = [r for r in loss_causes if r["is_lead"] and (r["topic"], r["partition"]) == tp]
+    samples, earlier = events.watermarks.get(tp, ()), list[CauseWindow]()
+    for window in sorted(_unclean_elections(events, tp), key=lambda each: each.at_ns):
+        committed = [each.offset for each in samples if each.answered_ns <= window.from_ns]
+        # The new leader may also lack what was written since an election that it has missed.
+        missed = [each.kept_below or 0 for each in earlier if each.to_ns >= window.from_ns]
+        kept_below = min([committed[-1], *missed]) if committed and is_complete else None
+        starts = [row["cut_to"] for row in changes if window.at_ns <= row["at_ns"] <= window.to_ns]
+        new_from = None if None in starts else max(starts, default=None)
+        earlier.append(replace(window, kept_below=kept_below, new_from=new_from))
+    yield from earlier
 
 
 def _unclean_elections(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:

@@ -38,6 +38,10 @@ class CauseWindow:
         effect: it explains only the violations with this `effect` in their detail; None for all.
         broker: the replica that was absent.
         lowest_offset, end_offset: it affects no record below the first, or from the second on.
+        kept_below: the log is intact below this offset. A consumer's position cannot jump there,
+            except to the target of a reset.
+        new_from: the records from this offset on are those of the new log. A consumer that has
+            read one of them since `to_ns` has got over the event.
         attempts: the most delivery attempts of one record in a share group that it can use up.
         lost_share: the part of the interval, from 0 to 1, that the machine took from the run.
         is_certain: false if the run does not show whether the event happened.
@@ -57,6 +61,8 @@ class CauseWindow:
     broker: int | None = None
     lowest_offset: int | None = None
     end_offset: int | None = None
+    kept_below: int | None = None
+    new_from: int | None = None
     attempts: int = 0
     lost_share: float = 0.0
     is_certain: bool = True
