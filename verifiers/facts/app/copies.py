@@ -1,6 +1,6 @@
 """Finds the stage of a pipeline that has repeated an id. stages.py describes the arrays."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 import numpy as np
 
@@ -70,15 +70,29 @@ def _explained(counts: Numbers, path: Path, place: int, baseline: Numbers) -> Nu
     """Return how many records a place may have without a repeat by one of its writers.
 
     That is one for each record that they got or, as in a join by key, for each combination of
-    those. If they made one record out of several in the baseline, only further copies count.
+    those. If they made one record out of several in the baseline, together or each of them, only
+    further copies count.
     """
-    sources = path.sources(place)
-    merges = baseline[place][baseline[sources].sum(0) > 1].max(initial=0) == 1
+    sources, writers = path.sources(place), [path.stages[each] for each in path.writers(place)]
+    written, supplied = baseline[place], baseline[sources].sum(0)
+    if written[supplied > 1].max(initial=0) == 1:
+        return _combinations(counts, sources, baseline)
+    has_merged = np.any((written > 0) & (written < supplied))
+    if has_merged and np.all(written <= np.sum([each.has_got(baseline) for each in writers], 0)):
+        own = [
+            each.has_got(counts) * _combinations(counts, each.sources, baseline) for each in writers
+        ]
+        return np.maximum(np.sum(own, 0), 1)
+    return np.maximum(counts[sources].sum(0), _combinations(counts, sources, baseline[:, :0]))
+
+
+def _combinations(counts: Numbers, sources: Sequence[int], baseline: Numbers) -> Numbers:
+    """Multiply the sources' numbers of records. Those that the baseline has count as one."""
     combinations = np.ones(counts.shape[1], np.int64)
     for source in set(sources):
-        usual = min(baseline[source][baseline[source] > 0], default=1) if merges else 1
+        usual = min(baseline[source][baseline[source] > 0], default=1)
         combinations *= np.maximum(counts[source] - usual + 1, 1)
-    return combinations if merges else np.maximum(counts[sources].sum(0), combinations)
+    return combinations
 
 
 def _lasting_repeats(is_repeated: Flags, path: Path) -> Flags:
