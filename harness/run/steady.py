@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from harness.cluster.protocol.admin import Admin
+from harness.core.coordinators import OFFSETS_TOPIC, TRANSACTIONS_TOPIC
 from harness.core.deployment.broker_limits import BrokerLimits, caps_min_isr, internal_topics_of
 from harness.core.errors import ClusterBroken, KafkaChaosError, WaitTimeout
 from harness.core.support.grouping import by_key
@@ -28,7 +29,7 @@ def await_steady(context: RunContext) -> None:
 
     def explained(problem: str) -> str:
         specs, cluster = [client.spec for client in clients], context.cluster
-        found = unmet_settings(cluster.admin, cluster.spec.kafka, internal_topics_of(specs), specs)
+        found = _unmet_settings(cluster.admin, cluster.spec.kafka, internal_topics_of(specs), specs)
         return " ".join([problem, *found])
 
     def idle() -> str:
@@ -110,7 +111,16 @@ def _idle_members(
     ]
 
 
-def unmet_settings(
+def unusable_features(admin: Admin, kafka: str) -> list[str]:
+    """Return the settings that may be why a user's program does not work, as sentences."""
+    return [
+        f"If it uses {feature}: {sentence}"
+        for feature, topic in (("a group", OFFSETS_TOPIC), ("transactions", TRANSACTIONS_TOPIC))
+        for sentence in _unmet_settings(admin, kafka, [topic])
+    ]
+
+
+def _unmet_settings(
     admin: Admin, kafka: str, topics: Sequence[str], clients: Sequence[ClientSpec] = ()
 ) -> list[str]:
     """Return a sentence for each setting of a running cluster that keeps a client from working.
@@ -122,7 +132,8 @@ def unmet_settings(
             config = admin.broker_config(nodes[0])
             limits = BrokerLimits(brokers=len(nodes), kafka=kafka, config=config)
             # A topic that exists may have been created with other settings.
-            unusable = [topic for topic in topics if not _is_writable(admin, topic, kafka)]
+            doubtful = (topic for topic in topics if any(limits.of_topics([topic])))
+            unusable = [topic for topic in doubtful if not _is_writable(admin, topic, kafka)]
             return list(dict.fromkeys([*limits.of_topics(unusable), *limits.of_clients(clients)]))
     return []
 

@@ -23,6 +23,7 @@ from harness.run.app.ending import schedule_ending
 from harness.run.app.pipeline import Pipeline
 from harness.run.app.session import AppSession
 from harness.run.context import RunContext
+from harness.run.steady import unusable_features
 
 STARTING = "the program to start and pass the baseline"
 """What a run waits for before its faults."""
@@ -290,6 +291,7 @@ class Startup:
         seen += entrance.gateway.warnings() if (entrance := self.context.cluster.entrance) else []
         if self.context.cluster.spec.is_prefixed:
             seen += readiness.hidden_topics(self.path.spec, app.traffic().topics)
+        seen += unusable_features(self.context.cluster.admin, self.context.cluster.spec.kafka)
         app.instances.close()
         logs = [log_file(self.context.run_dir.path / program_folder(spec.name), 0)]
         logs += [p.log_file for p in clients.producers if spec.input == FEED or p.failure()]

@@ -130,3 +130,5 @@ def test_the_run_names_the_setting_of_a_cluster_on_which_a_group_cannot_form(
         steady.await_steady(context)
 
     assert (f"{OFFSETS}=3 needs as many brokers" in str(raised.value)) != has_topic
+    hints = [hint.partition("=")[0] for hint in steady.unusable_features(admin, "4.4.0")]
+    assert hints == ([] if has_topic else [f"If it uses a group: {OFFSETS}"])
