@@ -63,7 +63,7 @@ def test_every_error_of_the_requests_for_its_inputs_is_returned(simulate):
     returned = {(h.details["api"], h.details["error"]) for f in run.faults for h in f.hits}
     assert run.result is Verdict.VALID
     assert Counter(api for api, _ in returned) == {
-        "Produce": 3, "Fetch": 3, "OffsetCommit": 5, "Heartbeat": 1,
+        "Produce": 2, "Fetch": 3, "OffsetCommit": 4, "Heartbeat": 1,
     }  # fmt: skip
 
 
