@@ -9,6 +9,7 @@ from pathlib import Path
 
 from harness.core.support.progress import Say
 from harness.host.cache import cache_folder
+from harness.host.java import find_java
 from harness.provision.build_lock import build_lock
 from harness.provision.image_jars import copy_files, created_container
 from harness.provision.images import compose_folder, ensure_agent_image, ensure_broker_image
@@ -44,7 +45,7 @@ def java_command(version: str, *, say: Say) -> tuple[str, ...]:
             if not _is_built(folder, sources):
                 _build(folder, sources, image=image, compiler=agent, say=say)
     classpath = f"{folder / 'classes'}:{folder / 'libs'}/*"
-    return ("java", *_FLAGS, "-cp", classpath, _CLASS)
+    return (str(find_java().program), *_FLAGS, "-cp", classpath, _CLASS)
 
 
 def _is_built(folder: Path, sources: list[Path]) -> bool:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 from harness.core.support.progress import Say
 from harness.host.cache import cache_folder
+from harness.host.java import find_java
 from harness.provision.build_lock import build_lock
 from harness.provision.image_jars import copy_files, created_container
 from harness.provision.images import (
@@ -36,7 +37,7 @@ def mirror_command(release: str, *, say: Say) -> list[str]:
         with build_lock("mirror-jars", what=what, limit_s=_LIMIT_S):
             _copy_jars(image, folder)
     return [
-        "java",
+        str(find_java().program),
         *_FLAGS,
         "-cp",
         f"{folder}:{folder}/*",
