@@ -17,6 +17,9 @@ from harness.core.wait import occurs, pause
 
 _SIGNALS: dict[str, Signal] = {"kill": "SIGKILL", "stop": "SIGTERM", "pause": "SIGSTOP"}
 _STATE_S, _SLOW_S = 60.0, 6.0
+_FIRST_FETCH_S = 150.0
+"""In exactly-once mode, a new process first waits until the transaction of the killed one has
+timed out. That takes up to 70 s."""
 _SLOW_LINK = ProgramRule(
     {"effect": "delay", "api_key": api_key("Fetch"), "ms": 1500}, "delayed {api} of {sender}"
 )
@@ -41,7 +44,7 @@ class MirrorKill(MirrorFault):
     """
 
     traits: ClassVar[FaultTraits] = app_traits("the process must be gone or frozen, then running")
-    extra_lease_s: ClassVar[float] = 2 * _STATE_S
+    extra_lease_s: ClassVar[float] = _STATE_S + _FIRST_FETCH_S
     evidence_labels: ClassVar[EvidenceLabels] = {
         **AppFault.evidence_labels,
         **ProgramRule.evidence_labels,
@@ -69,7 +72,9 @@ class MirrorKill(MirrorFault):
 def _slowed(cluster: Nodes) -> Evidence:
     source = leased_side(cluster, "source")
     _SLOW_LINK.inject(source, source.brokers)
-    if occurs(lambda: _SLOW_LINK.hits(source, source.brokers), timeout_s=_STATE_S, what="a Fetch"):
+    if occurs(
+        lambda: _SLOW_LINK.hits(source, source.brokers), timeout_s=_FIRST_FETCH_S, what="a Fetch"
+    ):
         pause(_SLOW_S)
     return _SLOW_LINK.heal(source, source.brokers)
 
