@@ -28,11 +28,15 @@ _OF_ZOOKEEPER = "my.id server.id servers commands.whitelist allow.anonymous.logi
 _OF_CLIENTS = """
     acks idempotence client.id client.rack group.id auto.offset.reset enable.auto.commit
     max.in.flight.requests.per.connection buffer.memory client.dns.lookup check.crcs
+    transactional.id group.instance.id group.remote.assignor serializer deserializer
+    partitioner.ignore.keys partitioner.rack.aware enable.metrics.push auto.include.jmx.reporter
 """
 _OF_MIRRORS = """
     name clusters cluster.alias topics groups exclude blacklist topic separator converter
     exactly.once.source.support dedicated.mode.enable.internal.rest offset.lag.max
-    errors.tolerance use.incremental.alter.configs use.defaults.from
+    errors.tolerance use.incremental.alter.configs use.defaults.from exactly.once.support
+    transaction.boundary transforms predicates config.action.reload tasks.max.enforce
+    add.source.alias.to.metrics metric.names.formats
 """
 _ENDINGS = " ".join((_KINDS, _OF_BROKERS, _OF_ZOOKEEPER, _OF_CLIENTS, _OF_MIRRORS)).split()
 _HARMLESS = re.compile(rf"(?:^|\.)(?:{'|'.join(map(re.escape, _ENDINGS))})$")
