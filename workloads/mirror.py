@@ -12,7 +12,7 @@ from harness.core.settings.declaration import setting
 from harness.core.settings.samples import Sample
 from harness.core.version import numbers
 from harness.core.workload import ClientSpec, workload
-from harness.parsers.mirror_properties import described
+from harness.parsers.mirror.config import read_config
 from workloads.send_poll import SendPoll
 from workloads.support.load import Load
 
@@ -46,7 +46,9 @@ class Mirrored(Load):
         "VERSION",
     )
     mirror_config: str | None = setting(
-        None, "Your properties for connect-mirror-maker.sh, whose addresses are replaced.", "FILE"
+        None,
+        "Your MirrorMaker's properties, Strimzi resource or Connect JSON; addresses are replaced.",
+        "FILE",
     )
     mirror_brokers: int = setting(1, "Number of brokers of the cluster that is copied to.")
 
@@ -66,19 +68,17 @@ class Mirrored(Load):
     def mirror(self) -> MirrorSpec:
         if self.mirror_maker is None:
             raise UsageError("The workload mirror needs a release: give --mirror-maker VERSION.")
-        return described(
-            MirrorSpec(
-                release=self.mirror_maker, config=self.mirror_config, brokers=self.mirror_brokers
-            )
+        given = MirrorSpec(
+            release=self.mirror_maker, config=self.mirror_config, brokers=self.mirror_brokers
         )
+        return read_config(given).spec
 
     def refuse(self, contract: Contract, *, kafka: str) -> None:
+        del kafka
         if contract.unclean_election:
             raise UsageError(
                 "The source of a mirror must lose nothing: leave out unclean elections."
             )
-        if numbers(kafka) < FIRST_MIRROR:
-            raise UsageError("The clusters of a mirror need --kafka 2.4.0 or later.")
 
     def _load(self) -> SendPoll:
         # Requests cost far more than records, and two clusters share the machine.

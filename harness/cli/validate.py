@@ -32,6 +32,7 @@ from harness.core.secrets.commands import placeholders_in
 from harness.core.support.grouping import by_key
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import canonical_json
+from harness.parsers.mirror.description import description, key_notes
 from harness.security.client_properties import ClientConfigSummary, summarize_client_properties
 
 if TYPE_CHECKING:
@@ -105,6 +106,7 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bo
     console.say(f"Contract: {scenario.contract}")
     for line in source_lines(scenario):
         console.say(f"- {line}")
+    document |= _print_mirror(scenario)
     if setup := workload_hooks(scenario.workload).app_setup_plan:
         document["records"] = _print_records(setup.formats)
         for warning in template_warnings(setup.formats):
@@ -131,6 +133,14 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bo
         typer.echo(canonical_json(document), nl=False)
     if failed:
         raise typer.Exit(UsageError.exit_code)
+
+
+def _print_mirror(scenario: Scenario) -> dict[str, dict[str, Any]]:
+    """Print and return what a run would test of MirrorMaker, and do about each of its keys."""
+    if (mirror := workload_hooks(scenario.workload).mirror) is None:
+        return {}
+    console.print_lines(description(mirror, scenario.cluster.brokers))
+    return {"mirror": asdict(mirror) | {"keys": key_notes(mirror, scenario.cluster.brokers)}}
 
 
 def _print_untried(scenario: Scenario, app: AppSpec) -> dict[str, str]:

@@ -40,6 +40,10 @@ def known_gaps(scenario: Scenario) -> list[Gap]:
     if app and not backend.owns_cluster:
         # Only the program is judged.
         return _gaps_of_cases(scenario, app)
+    if (mirror := workload_hooks(scenario.workload).mirror) and mirror.acks != "all":
+        reason = f"MirrorMaker writes them with acks={mirror.acks}"
+        what = "the copies' survival of a change of the target's leader"
+        gaps.append(Gap(names=(), what=what, reason=reason, remedy="give it acks=all"))
     if not backend.sees_nodes:
         reason = "--bootstrap cannot read the brokers' disks, logs and JVMs"
         gaps.append(Gap(names=(), reason=reason, remedy="use --kubernetes or --compose"))

@@ -5,8 +5,10 @@ from dataclasses import replace
 from harness.core.errors import UsageError
 from harness.core.fault import describe, fault_traits
 from harness.core.fault_hooks import fault_hooks
+from harness.core.mirror import FIRST_MIRROR
 from harness.core.scenario import Scenario, Schedule
 from harness.core.schedule import Mix, scheduled_faults
+from harness.core.version import numbers
 from harness.core.workload import Workload
 from harness.core.workload_hooks import workload_hooks
 
@@ -33,3 +35,5 @@ def check_mirror(scenario: Scenario) -> None:
             "--mirror-maker starts two built-in clusters in plaintext: leave out --bootstrap, "
             "--compose, --kubernetes, --image and --security."
         )
+    if mirror and numbers(cluster.kafka) < FIRST_MIRROR:
+        raise UsageError("The clusters of a mirror need --kafka 2.4.0 or later.")

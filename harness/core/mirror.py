@@ -11,6 +11,8 @@ MIRROR_WORKLOAD = "mirror"
 MIRROR = "mirror"
 """The key in a fault's `fault_state` that `mirror_of` reads."""
 FIRST_MIRROR, FIRST_GROUP_SYNC, FIRST_EXACTLY_ONCE = (2, 4), (2, 7), (3, 5)
+FIRST_RELOADED_SYNCS = (3, 7, 1)
+"""A task for checkpoints that starts loads all offset syncs, not only the last (KAFKA-15905)."""
 
 Side = Literal["source", "target"]
 
@@ -20,10 +22,16 @@ class MirrorSpec:
     """What is tested. It is `mirror` in run.json.
 
     Attributes:
-        config: the user's properties file, from which the remaining fields come.
+        config: the user's file, from which the remaining fields come.
         brokers: those of the target.
         reads_committed: it must not copy aborted records.
         syncs_groups: it writes the groups' offsets to the target.
+        writes_checkpoints: otherwise it only copies, and no group can fail over.
+        refreshes_topics: it finds the topics that are created after its start.
+        acks: of the producer that writes the copies: "all", "1" or "0".
+        restarts_tasks: an operator restarts a failed task, as Strimzi's autoRestart does.
+        other_flows: those of the file that the run does not test.
+        untested_keys: the file's keys that can lose records, but that the run has replaced.
     """
 
     release: str
@@ -34,6 +42,12 @@ class MirrorSpec:
     is_exactly_once: bool = False
     reads_committed: bool = False
     syncs_groups: bool = True
+    writes_checkpoints: bool = True
+    refreshes_topics: bool = True
+    acks: str = "all"
+    restarts_tasks: bool = False
+    other_flows: tuple[str, ...] = ()
+    untested_keys: tuple[str, ...] = ()
 
 
 class Mirror(Protocol):

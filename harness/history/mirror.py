@@ -18,10 +18,12 @@ RECORDS = pa.schema(
 OFFSETS = pa.schema(
     [
         *_PLACE, ("kind", pa.string()), ("group", pa.string()), ("upstream", pa.int64()),
-        ("downstream", pa.int64()), ("timestamp_ms", pa.int64()),
+        ("downstream", pa.int64()), ("timestamp_ms", pa.int64()), ("position", pa.int64()),
     ]
 )  # fmt: skip
-"""An offset of the source, and its translation in the target. The `kind` is one of these:
+"""An offset of the source, and its translation in the target.
+
+Only a sync has a `position`, its place in the order of its topic. The `kind` is one of these:
 
 - sync, checkpoint: a record of MirrorMaker's topic of that name.
 - group: an offset that it has committed in the target. `upstream` is that of the last checkpoint

@@ -27,11 +27,15 @@ class TaskFailed:
 
     event: Literal["task-failed"] = "task-failed"
     time_ns: int
+    error: str | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckpointDue:
-    """A group has had an offset `since_ms`, for several rounds of checkpoints without a fault."""
+    """A group has had an offset `since_ms`, for several rounds of checkpoints without a fault.
+
+    If it `precedes_start`, its record may have been copied before the tasks last started.
+    """
 
     event: Literal["checkpoint-due"] = "checkpoint-due"
     time_ns: int
@@ -40,6 +44,7 @@ class CheckpointDue:
     topic: str
     partition: int
     offset: int
+    precedes_start: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -314,7 +314,9 @@ class AppSection(_Section, total=False):
 class MirrorSection(_Section, total=False):
     """When the source was lost, `copied` of its committed records had a copy, and `uncopied` none.
 
-    `groups` has by name how many records each has `skipped` on the target, and has `read_again`.
+    `groups` has by name how many records each has `skipped` on the target, and has `read_again`,
+    and in how many `untranslated` partitions it got no offset. The user's file has `untested` flows
+    and keys.
     `synced_offsets` are the commits of MirrorMaker there. It was restarted for its `failed_tasks`.
     """
 
@@ -327,3 +329,4 @@ class MirrorSection(_Section, total=False):
     checkpoints: int
     synced_offsets: int
     failed_tasks: int
+    untested: Sequence[str]

@@ -2,6 +2,10 @@
 
 import pytest
 
+from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
+from tests.mirror_files import PLANTED, connect_json, properties, strimzi
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
@@ -16,6 +20,17 @@ SHORT = "--brokers 1 --replication-factor 1 --min-isr 1 --faults mirror_cut --du
 
 def run(store, release, flags):
     return execute(*CLI, "run", "--mirror-maker", release, *flags.split(), "--store", store)
+
+
+def run_file(store, text, flags=SHORT):
+    """Run with a configuration, and check that none of its secrets is stored or printed."""
+    (file := store.with_name(f"{store.name}.config")).write_text(text)
+    done = run(store, "4.4.0", f"{flags} --mirror-config {file}")
+    files = [each for each in store.rglob("*") if each.is_file()]
+    assert {"mm2.properties", "instance-0.log", "verdict.json"} <= {each.name for each in files}
+    assert [each for each in files if PLANTED.encode() in each.read_bytes()] == []
+    assert PLANTED not in done.stdout + done.stderr
+    return done
 
 
 @pytest.mark.parametrize(
@@ -47,8 +62,14 @@ def test_the_bugs_of_an_old_release_are_found(tmp_path, release, kinds):
 
 
 @pytest.mark.nightly
-def test_the_self_test_finds_each_injection(tmp_path):
-    run(tmp_path, "4.4.0", SHORT)
+def test_a_strimzi_resource_is_valid_and_the_self_test_finds_each_injection(tmp_path):
+    same_names = {"source.cluster.alias": "", "replication.policy.separator": ""}
+    source = {"refresh.topics.enabled": False, "consumer.auto.offset.reset": "latest"}
+    checkpoint = {"refresh.groups.enabled": False, "sync.group.offsets.enabled": True}
+    done = run_file(tmp_path, strimzi(same_names | source, same_names | checkpoint))
+    mirror = verdict_of(done, tmp_path).mirror
+    assert mirror["untested"] == ["sourceConnector.config.consumer.auto.offset.reset"]
+    assert mirror["synced_offsets"] > 0
     names = [name for name, each in INJECTIONS.items() if each.feature == "mirror"]
 
     outcome = self_test((tmp_path / "latest").resolve(), only=names)
@@ -67,3 +88,39 @@ def test_a_target_that_does_not_compact_loses_old_records(tmp_path):
     )
 
     assert list(report.anomalies["mirror-lost"].kinds) == ["deleted"]
+
+
+@pytest.mark.nightly
+def test_a_connector_that_only_copies_is_valid(tmp_path):
+    done = run_file(tmp_path, connect_json({"emit.offset-syncs.enabled": False}))
+
+    mirror = verdict_of(done, tmp_path).mirror
+    assert (mirror["groups"], mirror["checkpoints"], mirror["syncs"]) == ({}, 0, 0)
+    assert "no failover was tested" in console_of(done)
+
+
+@pytest.mark.nightly
+def test_a_task_that_fails_in_an_outage_is_a_violation(tmp_path):
+    text = properties(
+        "b.producer.delivery.timeout.ms = 3000",
+        "b.producer.request.timeout.ms = 2000",
+        "b.producer.acks = 1",
+    )
+
+    done = run_file(tmp_path, text)
+
+    report = verdict_of(done, tmp_path, "mirror-stuck", possible=["mirror-lost"])
+    assert list(report.anomalies["mirror-stuck"].kinds) == ["task"]
+    assert "TimeoutException" in console_of(done)
+    assert "This run cannot be VALID" in console_of(done)
+
+
+@pytest.mark.nightly
+def test_a_release_that_forgets_its_syncs_at_a_restart_is_not_valid(tmp_path):
+    done = run(tmp_path, "3.7.0", SHORT.replace("mirror_cut", "mirror_kill") + " --seed 1")
+
+    report = read_verdict(RunDir((tmp_path / "latest").resolve()))
+    assert report.verdict is Verdict.UNKNOWN, report.reasons
+    assert list(report.anomalies["mirror-checkpoint"].kinds) == ["forgotten"]
+    assert report.mirror["groups"]["idle"]["untranslated"] > 0
+    assert "KAFKA-15905" in console_of(done)

@@ -1,7 +1,7 @@
 """Rule sets for MirrorMaker 2."""
 
 from verifiers.oracle.machine import busy_machine
-from verifiers.oracle.rules import forbidden, permitted, rule_set
+from verifiers.oracle.rules import forbidden, permitted, rule_set, undecided
 
 _GEO = "Kafka's documentation, Geo-Replication"
 _STORE = "the Javadoc of OffsetSyncStore"
@@ -54,6 +54,28 @@ MIRROR = (
     rule_set(
         "mirror-checkpoint",
         "A group's offset got no checkpoint, or its checkpoint went back.",
+        undecided(
+            "Before 3.7.1, MirrorMaker does not promise to translate an offset that it had copied "
+            "before its task last started. After a failover, the group's auto.offset.reset may "
+            "decide whether it skips records. Use 3.7.1 or later.",
+            "forgotten",
+            source="KAFKA-15905",
+        ),
+        undecided(
+            "When MirrorMaker copies records again, it drops the earlier offset syncs. After a "
+            "failover, the group's auto.offset.reset decides whether it skips records.",
+            "rewound",
+            source=_STORE,
+        ),
+        undecided(
+            "The group sync has no time limit. Without it, the group's auto.offset.reset decides "
+            "whether it skips records after a failover.",
+            "unsynced",
+            source="KIP-545",
+        ),
+        forbidden(
+            "A group gets a checkpoint from the syncs that are kept.", "stale", source=_STORE
+        ),
         forbidden(
             "Without a checkpoint, the group resumes by auto.offset.reset after a failover.",
             "missing",
@@ -61,13 +83,19 @@ MIRROR = (
             source="KIP-382",
         ),
         forbidden("Checkpoints go back only if their group does.", source=_STORE),
-        kinds=("missing", "lagging", "backward"),
+        kinds=("missing", "lagging", "stale", "forgotten", "rewound", "unsynced", "backward"),
     ),
     rule_set(
         "mirror-stuck",
-        "MirrorMaker stopped writing records or checkpoints.",
+        "MirrorMaker stopped writing records or checkpoints, or one of its tasks failed.",
         busy_machine(),
+        forbidden(
+            "Kafka Connect does not restart a failed task, so the mirror stops until an operator "
+            "does.",
+            "task",
+            source="Kafka's documentation, Kafka Connect",
+        ),
         forbidden("Both clusters were healthy, and the source had new records.", source=_GEO),
-        kinds=("records", "checkpoints"),
+        kinds=("records", "checkpoints", "task"),
     ),
 )

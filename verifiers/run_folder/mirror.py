@@ -21,7 +21,7 @@ class MirrorRecord:
     spec: MirrorSpec
     stuck: Sequence[MirrorStuck]
     due: Sequence[CheckpointDue]
-    failed_tasks: int
+    failed_tasks: Sequence[TaskFailed]
     read: MirrorRead | None
 
 
@@ -34,6 +34,6 @@ def read_mirror(run: Path, spec: MirrorSpec | None) -> MirrorRecord | None:
         spec=spec,
         stuck=[each for each in events if isinstance(each, MirrorStuck)],
         due=[each for each in events if isinstance(each, CheckpointDue)],
-        failed_tasks=sum(isinstance(each, TaskFailed) for each in events),
+        failed_tasks=[each for each in events if isinstance(each, TaskFailed)],
         read=next((each for each in events if isinstance(each, MirrorRead)), None),
     )

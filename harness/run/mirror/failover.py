@@ -35,6 +35,7 @@ class Failover:
     def __init__(self, session: MirrorSession, context: RunContext) -> None:
         self._session, self._context = session, context
         self._disaster_ms = 0
+        self._offsets: list[dict[str, object]] = []
 
     def lose_source(self, fault_id: int) -> None:
         """Kill all its brokers, and then MirrorMaker. They return only so that they can be read."""
@@ -56,7 +57,8 @@ class Failover:
                 self._disaster_ms = now_ms()
                 pause(_DRAIN_S, context.stop)
                 session.worker.instances.close(kills=True)
-                self._offsets = [*self._committed_and_resumed()]
+                if session.spec.writes_checkpoints:
+                    self._offsets += self._committed_and_resumed()
             finally:
                 injector.heal_all()
 
@@ -70,9 +72,9 @@ class Failover:
                 writer.write_table(logs.records("source", session.source, topic, topic))
                 writer.write_table(logs.records("target", session.target, name, topic))
         syncs = (
-            _row("sync", each, each.topic, at_ms)
+            _row("sync", each, each.topic, at_ms) | {"position": position}
             for cluster in (session.source, session.target)
-            for each, at_ms in _internal(cluster, SYNCS)
+            for position, (each, at_ms) in enumerate(_internal(cluster, SYNCS))
             if each.topic in remote
         )
         pq.write_table(

@@ -15,7 +15,7 @@ from harness.run.mirror.groups import Place
 
 log = logging.getLogger(__name__)
 
-CHECKPOINTS, SYNCS = r".*checkpoints.+internal", r"mm2-offset-syncs.*internal"
+CHECKPOINTS, SYNCS = r".*checkpoints.*internal", r"mm2-offset-syncs.*internal"
 _LIST_EVERY_S = 1.0
 
 

@@ -1,6 +1,7 @@
 """The consumer groups of the source. They only commit, and never go back."""
 
 import logging
+import threading
 import time
 from bisect import bisect
 from collections.abc import Mapping, Sequence
@@ -32,6 +33,7 @@ class Groups:
         self._consumers = {group: self._consumer(group) for group in GROUPS}
         self._ends: list[tuple[float, dict[Place, int]]] = []
         self._offsets: dict[str, dict[Place, int]] = {group: {} for group in GROUPS}
+        self._lock = threading.Lock()
 
     def join_once(self) -> None:
         """Old releases of MirrorMaker ignore a group that never had a member."""
@@ -58,13 +60,14 @@ class Groups:
     def commit(self, group: str, offsets: Mapping[Place, int]) -> None:
         """Raise ClusterBroken if the outcome is unknown. The offsets count as committed anyway."""
         own = self._offsets[group]
-        own.update({place: max(offset, own.get(place, 0)) for place, offset in offsets.items()})
-        places = [TopicPartition(*place, own[place]) for place in offsets]
-        try:
-            if places:
-                self._consumers[group].commit(offsets=places, asynchronous=False)
-        except KafkaException as error:
-            raise ClusterBroken(f"The group {group} could not commit: {error}") from error
+        with self._lock:
+            own.update({place: max(offset, own.get(place, 0)) for place, offset in offsets.items()})
+            places = [TopicPartition(*place, own[place]) for place in offsets]
+            try:
+                if places:
+                    self._consumers[group].commit(offsets=places, asynchronous=False)
+            except KafkaException as error:
+                raise ClusterBroken(f"The group {group} could not commit: {error}") from error
 
     def latest(self, group: str) -> dict[Place, int]:
         return dict(self._offsets.get(group, {}))

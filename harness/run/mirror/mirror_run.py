@@ -10,6 +10,7 @@ from confluent_kafka import KafkaException
 
 from harness.core.errors import ClusterBroken, WaitTimeout
 from harness.core.mirror import MIRROR, MirrorSpec
+from harness.parsers.mirror.description import description
 from harness.provision.mirror_maker import mirror_command
 from harness.run.context import RunContext
 from harness.run.mirror.failover import Failover
@@ -29,6 +30,8 @@ class MirrorRun(ScenarioRun):
         return {**ScenarioRun.described(self), "mirror": self.spec}
 
     def preflight(self, say: Callable[[str], None]) -> None:
+        for line in description(self.spec, self.cluster.brokers):
+            say(line)
         mirror_command(self.spec.release, say=say)
 
     def _apply_load(self, context: RunContext) -> None:
@@ -44,7 +47,9 @@ class MirrorRun(ScenarioRun):
             return
         failover = Failover(session, context)
         with context.phase("failover"):
-            _succeeds(session.await_copying, "The mirror had not recovered", context)
+            if _succeeds(session.await_copying, "The mirror had not recovered", context):
+                problem = "The groups' last checkpoints were not checked"
+                _succeeds(session.require_checkpoints, problem, context)
             # Further attempts at a step have other ids than numbers.
             lose = partial(failover.lose_source, len(plan(self.scenario, context.seed)) + 1)
             if _succeeds(lose, "The failover was not completed", context):

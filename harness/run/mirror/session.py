@@ -14,9 +14,10 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError, WaitTimeout
 from harness.core.mirror import MirrorSpec
 from harness.core.wait import occurs
-from harness.journals.mirror import MIRROR_EVENTS, CheckpointDue, MirrorStuck, TaskFailed
+from harness.journals.mirror import MIRROR_EVENTS, MirrorStuck, TaskFailed
 from harness.run.app.readiness import log_tail
 from harness.run.context import RunContext
+from harness.run.mirror.due_offsets import DueOffsets
 from harness.run.mirror.follower import Follower
 from harness.run.mirror.formats import now_ms
 from harness.run.mirror.groups import AHEAD, CURRENT, IDLE, LAGGING, Groups, Place
@@ -26,6 +27,7 @@ from harness.run.mirror.shapes import (
     FEW,
     MANY,
     QUIET,
+    SPARE_RECORDS,
     TRANSACTIONS,
     Shapes,
     ShapeWriter,
@@ -78,10 +80,13 @@ class MirrorSession:
             Watcher("commits of the groups", self.groups.follow, every_s=0.5),
         ]
         self._is_stuck = False
+        self._due_offsets = DueOffsets(self.source, self.topics, self.groups, self.record)
 
     def start(self) -> None:
         """Raise UsageError if MirrorMaker does not begin to work."""
         self.writer.write_early()
+        if not self.spec.refreshes_topics:
+            self.writer.write_compacted()
         self.groups.join_once()
         # A group that appears later would restart the task, which may then forget earlier syncs.
         self.groups.commit(IDLE, {(QUIET, FEW): 0})
@@ -94,11 +99,18 @@ class MirrorSession:
             watcher.start()
             self._scope.callback(self._stop, watcher)
         exits, stop = self.worker.instances.unexpected_exits, self._context.stop
+
+        def is_working() -> bool:
+            return bool(self._rounds() if self.spec.writes_checkpoints else self.follower.newest_ms)
+
         occurs(
-            lambda: self._rounds() or exits or self.worker.has_failed_task(), timeout_s=_START_S,
-            interval_s=0.5, stop=stop, what="MirrorMaker's first checkpoint",
-        )  # fmt: skip
-        if not (self._rounds() or stop.is_set()):
+            lambda: is_working() or exits or self.worker.task_failure(),
+            timeout_s=_START_S,
+            interval_s=0.5,
+            stop=stop,
+            what=f"MirrorMaker's first {'checkpoint' if self.spec.writes_checkpoints else 'copy'}",
+        )
+        if not (is_working() or stop.is_set()):
             what = "checkpoint" if self.follower.newest_ms else "record"
             message = f"MirrorMaker {self.spec.release} wrote no {what}, so no fault was injected."
             raise UsageError("\n".join([message, *log_tail(self.worker.log)]))
@@ -106,33 +118,46 @@ class MirrorSession:
     def baseline(self) -> None:
         """Without a fault, write the quiet topics, and let the groups commit in them."""
         shapes, random = self._shapes, self._random
-        starts, passed = self.worker.task_starts(), self.groups.latest(AHEAD)
-        self.writer.write_compacted()
+        starts, passed = self.worker.task_starts("Checkpoint"), self.groups.latest(AHEAD)
+        if self.spec.refreshes_topics:
+            self.writer.write_compacted()
         self._await_copies(COMPACTED, {0: shapes.compacted})
-        self.await_checkpoints()
+        self._await_started_tasks()
         self.writer.write_late()
         kept = shapes.ends | {DELETED: shapes.ends[DELETED] - shapes.deleted}
         self._await_copies(QUIET, kept)
+        if not self.spec.writes_checkpoints:
+            return
         self.await_checkpoints()
-        ends = {(QUIET, number): end for number, end in shapes.ends.items()}
+        ends = {(QUIET, n): end for n, end in shapes.ends.items() if n != shapes.spare}
         for group in (AHEAD, CURRENT):
             self.groups.commit(group, ends | {(COMPACTED, 0): shapes.compacted})
-        self.groups.commit(LAGGING, {place: random.randint(0, end) for place, end in ends.items()})
-        # A task that starts keeps only the latest sync of a partition.
-        if self.worker.task_starts() == starts:
+        firsts = {(QUIET, DELETED): shapes.deleted}
+        self.groups.commit(
+            LAGGING, {p: max(random.randint(0, end), firsts.get(p, 0)) for p, end in ends.items()}
+        )
+        # In old releases, a task that starts keeps only the latest sync of a partition.
+        if self.worker.task_starts("Checkpoint") == starts:
             many = {(QUIET, MANY): random.randint(1, shapes.ends[MANY] // 2)}
             self.groups.commit(
                 IDLE, many | {p: n for p, n in passed.items() if p[0] == TRANSACTIONS}
             )
-        since_ms = now_ms()
-        if self.await_checkpoints(2 * _ROUNDS):
-            for (topic, partition), offset in self.groups.latest(IDLE).items():
-                self.record(
-                    CheckpointDue(
-                        time_ns=time.monotonic_ns(), since_ms=since_ms, group=IDLE, topic=topic,
-                        partition=partition, offset=offset,
-                    )
-                )  # fmt: skip
+        self._due_offsets.record_group(IDLE, lambda: self.await_checkpoints(2 * _ROUNDS))
+
+    def require_checkpoints(self) -> None:
+        """After the faults, wait until every offset is due, or raise WaitTimeout."""
+        due = self._due_offsets
+        if not self.spec.writes_checkpoints:
+            return
+        if self.worker.task_starts() != due.task_starts:
+            self.await_copying()
+        due.catch_up(self.busy)
+        self.groups.commit(IDLE, {(QUIET, self._shapes.spare): SPARE_RECORDS // 2})
+        due.record_all(
+            lambda: (
+                self.await_checkpoints(2 * _ROUNDS) and self.worker.task_starts() == due.task_starts
+            )
+        )
 
     def await_copying(self, limit_s: float = math.inf) -> None:
         """Wait for checkpoints, and for copies of later records, or raise WaitTimeout."""
@@ -143,26 +168,33 @@ class MirrorSession:
             return [place for place in before if newest_ms.get(place, 0) < since_ms]
 
         def owed() -> str:
-            grown = {
-                place for place, end in self._source_ends().items() if end > before.get(place, end)
-            }
+            ends = self._source_ends()
+            grown = {place for place, end in ends.items() if end > before.get(place, end)}
             return next((place[0] for place in lagging() if place in grown), "")
 
         has_copied = self._await(
             "records", lambda: not lagging(), lambda: [newest_ms.get(p) for p in lagging()], owed,
             limit_s,
         )  # fmt: skip
-        if not (has_copied and self.await_checkpoints(limit_s=limit_s)):
+        if not (has_copied and self._await_started_tasks(limit_s)):
             raise WaitTimeout("MirrorMaker had not resumed its work.")
 
     def await_checkpoints(self, rounds: int = _ROUNDS, limit_s: float = math.inf) -> bool:
         """Each transaction causes an offset sync, so each round has one for the group AHEAD."""
+        if not self.spec.writes_checkpoints:
+            return True
         due, place = self._rounds() + rounds, (TRANSACTIONS, 0)
         offset = self.groups.latest(AHEAD).get(place, 0)
         return self._await(
             "checkpoints", lambda: self._rounds() >= due, self._rounds,
             lambda: TRANSACTIONS * (self.groups.latest(AHEAD).get(place, 0) > offset), limit_s,
         )  # fmt: skip
+
+    def _await_started_tasks(self, limit_s: float = math.inf) -> bool:
+        starts = self.worker.task_starts()
+        if is_working := self.await_checkpoints(limit_s=limit_s):
+            self._due_offsets.note_starts(starts)
+        return is_working
 
     def _await_copies(self, topic: str, counts: dict[int, int]) -> None:
         def ends() -> dict[int, int]:
@@ -190,15 +222,13 @@ class MirrorSession:
         def is_over() -> bool:
             nonlocal state, since_s
             context.report_counts()
-            if has_failed := self.worker.has_failed_task():
-                context.progress.say("A task of MirrorMaker has failed, so it is restarted.")
-                self.record(TaskFailed(time_ns=time.monotonic_ns()))
+            if error := self.worker.task_failure():
+                context.progress.say(f"A task of MirrorMaker has failed, and is restarted: {error}")
+                self.record(TaskFailed(time_ns=time.monotonic_ns(), error=error))
                 self.worker.instances.restart()
-                occurs(
-                    lambda: not self.worker.has_failed_task(), timeout_s=_STUCK_S, what="its start"
-                )
+                occurs(lambda: not self.worker.task_failure(), timeout_s=_STUCK_S, what="its start")
             if (latest := progress()) != state or not (
-                has_failed or self.source.has_full_isr(self.busy)
+                error or self.source.has_full_isr(self.busy)
             ):
                 state, since_s = latest, time.monotonic()
             return is_done() or time.monotonic() > since_s + _STUCK_S

@@ -23,6 +23,9 @@ QUIET, TRANSACTIONS, COMPACTED = "quiet", "transactions", "compacted"
 FEW, MANY, DELETED = 0, 1, 2
 """The partitions of QUIET that always have a few records, several syncs, and a deleted start."""
 
+SPARE_RECORDS = 450
+"""Those of the last partition of QUIET, in which no group commits until the faults are over."""
+
 _RETENTION = "retention.ms", "retention.bytes"
 _WRITE_S = 30.0
 _OLD_MS = 30 * 86_400_000
@@ -51,10 +54,15 @@ class Shapes:
             early={DELETED: deleted + random.choice((0, 1, 150))}
             | {number: random.choice(sizes) for number in others},
             late={FEW: random.randint(1, 50), MANY: random.randint(450, 900)}
-            | {number: random.choice(sizes) for number in (DELETED, *others)},
+            | {number: random.choice(sizes) for number in (DELETED, *others)}
+            | {others.stop: SPARE_RECORDS},
             deleted=deleted,
             compacted=random.randint(20, 200),
         )
+
+    @property
+    def spare(self) -> int:
+        return max(self.late)
 
     @property
     def ends(self) -> dict[int, int]:

@@ -12,6 +12,7 @@ from tests.spark.story import Story, row
 
 PLACE = {"topic": TOPIC, "partition": 0}
 FORBIDDEN, PERMITTED = [("forbidden", "")], [("permitted", "")]
+UNDECIDED = [("unknown", "")]
 
 
 def parquet(rows, schema):
@@ -39,7 +40,7 @@ def case(
     translations = [
         {
             **PLACE, "kind": kind, "group": None if kind == "sync" else "g", "upstream": upstream,
-            "downstream": downstream, "timestamp_ms": 10 * number,
+            "downstream": downstream, "timestamp_ms": 10 * number, "position": number,
         }
         for number, (kind, upstream, downstream) in enumerate(offsets, 1)
     ]  # fmt: skip
@@ -135,14 +136,75 @@ def checkpoints():
     yield case("the group went back too", *logs, offsets=[back[0], ("checkpoint", 1, 1)])
     due = {"event": "checkpoint-due", "time_ns": 1, "since_ms": 25, "group": "g", "offset": 1}
     lines, first, late = [due | PLACE], ("sync", 0, 0), ("sync", 3, 3)
+    synced = ("checkpoint", 1, 1), ("group", 1, 1)
     for kind, syncs in (("missing", [first]), ("lagging", [first, late])):
         yield case(
             f"no checkpoint, of the kind {kind}", *logs, found("checkpoint", kind, 1, group="g"),
             offsets=syncs, lines=lines,
         )  # fmt: skip
-    yield case("a due checkpoint came", *logs, offsets=[first, ("checkpoint", 1, 1)], lines=lines)
+    yield case("a due checkpoint came", *logs, offsets=[first, *synced], lines=lines)
+    yield case(
+        "a checkpoint is not synced",
+        *logs,
+        found("checkpoint", "unsynced", 1, group="g", previous=1),
+        offsets=[first, synced[0]],
+        lines=lines,
+        ruling=UNDECIDED,
+    )
+    yield case("no group sync", *logs, offsets=[first, synced[0]], lines=lines, syncs_groups=False)
     yield case("every sync is after the group", *logs, offsets=[late], lines=lines)
     yield case("its sync came too late", *logs, offsets=[late, late, first], lines=lines)
+
+
+def restarts():
+    logs, syncs = ("abcd", "abcd"), [("sync", 0, 0), ("sync", 3, 3)]
+    due = PLACE | {"event": "checkpoint-due", "time_ns": 1, "since_ms": 99, "group": "g"}
+    for release, precedes_start, kind, ruling in (
+        ("3.7.0", True, "forgotten", UNDECIDED),
+        ("3.7.0", False, "lagging", FORBIDDEN),
+        ("3.7.1", True, "lagging", FORBIDDEN),
+    ):
+        yield case(
+            f"{release} has no checkpoint {'before' if precedes_start else 'after'} its start",
+            *logs,
+            found("checkpoint", kind, 1, group="g"),
+            offsets=syncs,
+            lines=[due | {"offset": 1, "precedes_start": precedes_start}],
+            ruling=ruling,
+            release=release,
+        )
+    rewound = [("sync", 0, 0), ("sync", 3, 3), ("sync", 2, 2)]
+    old, new = ([("checkpoint", at, at), ("group", at, at)] for at in (0, 2))
+    behind, after = [due | {"offset": 1}], [due | {"offset": 2}]
+    yield case(
+        "a group without a checkpoint is behind a rewind",
+        *logs,
+        found("checkpoint", "rewound", 1, group="g"),
+        offsets=rewound,
+        lines=behind,
+        ruling=UNDECIDED,
+    )
+    yield case("an old checkpoint is behind a rewind", *logs, offsets=old + rewound, lines=behind)
+    yield case(
+        "a group keeps its old checkpoint after a rewind",
+        *logs,
+        found("checkpoint", "stale", 2, group="g", previous=0),
+        offsets=old + rewound,
+        lines=after,
+    )
+    yield case("a new checkpoint after a rewind", *logs, offsets=old + rewound + new, lines=after)
+
+
+def stops():
+    logs = "abcd", "abcd"
+    failed = {"event": "task-failed", "time_ns": ns(350), "error": "TimeoutException"}
+    yield case(
+        "a task fails",
+        *logs,
+        row("mirror-stuck", "task", topic=None, partition=None, at_s=350, error="TimeoutException"),
+        lines=[failed],
+    )
+    yield case("an operator restarts a failed task", *logs, lines=[failed], restarts_tasks=True)
     stuck = {"event": "stuck", "time_ns": ns(350), "lacking": "records", "still_s": 120}
     yield case(
         "it stops copying", *logs,
@@ -151,4 +213,4 @@ def checkpoints():
     )  # fmt: skip
 
 
-STORIES = (*records(), *translations(), *checkpoints())
+STORIES = (*records(), *translations(), *checkpoints(), *restarts(), *stops())

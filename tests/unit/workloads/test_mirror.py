@@ -1,25 +1,28 @@
-"""The settings of a run with MirrorMaker, and the properties that it gets."""
+"""The settings of a run with MirrorMaker."""
 
+import json
 from itertools import islice
 from pathlib import Path
 
 import pytest
+from typer.testing import CliRunner
 
 from faults.mirror_kill import MirrorKill
 from harness.campaigns.narrowing.bisect import on_release
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.sampled_settings import run_samples
+from harness.cli.main import app
+from harness.configuration.gaps import gap_lines
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.mirror import MirrorSpec
 from harness.core.scenario import SCENARIOS
 from harness.core.schedule import scheduled_faults
 from harness.core.settings.record import settings
-from harness.parsers.mirror_properties import run_properties
+from tests.mirror_files import FLOW, PLANTED, properties
 from tests.scenarios import scenario_of
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "mirror" / "mm2.properties"
-FLOW = "clusters = a, b\na->b.enabled = true\n"
 
 
 @pytest.fixture
@@ -31,10 +34,6 @@ def scenario(tmp_path):
         return scenario_of({"mirror_maker": "4.4.0", **flags})
 
     return with_file
-
-
-def properties(scenario):
-    return run_properties(scenario.workload.mirror, {"a": "one:1", "b": "two:2"}, ["x.y"], 3)
 
 
 def test_the_flag_chooses_the_scenario(scenario):
@@ -51,30 +50,6 @@ def test_the_file_decides_what_is_promised(scenario):
     assert (plain.is_exactly_once, plain.reads_committed, plain.syncs_groups) == (False,) * 3
 
 
-def test_no_address_or_login_of_the_file_is_used(scenario):
-    private = (
-        "a.bootstrap.servers", "a.consumer.bootstrap.servers", "a->b.target.bootstrap.servers",
-        "c.bootstrap.servers", "b.sasl.jaas.config", "ssl.key.password", "config.providers",
-        "b.rest.advertised.host.name", "listeners", "metric.reporters", "a->b.topics",
-    )  # fmt: skip
-    kept = {"offset.lag.max": "0", "offset-syncs.topic.location": "target", "tasks.max": "3"}
-    lines = [f"{key} = {text}" for key, text in (dict.fromkeys(private, "private") | kept).items()]
-
-    used, changed = properties(scenario(FLOW + "\n".join(lines)))
-
-    assert "private" not in used.values()
-    assert set(changed) == {*private, "clusters"}
-    assert kept.items() <= used.items()
-    assert (used["a.bootstrap.servers"], used["a->b.topics"]) == ("one:1", r"x\.y")
-
-
-@pytest.mark.parametrize(("given", "used"), [(None, "1000"), ("300000", "1000"), ("0", "0")])
-def test_the_delay_of_a_rebalance_is_short_and_only_the_user_turns_it_off(scenario, given, used):
-    key = "b.scheduled.rebalance.max.delay.ms"
-
-    assert properties(scenario(FLOW + f"{key} = {given}" * bool(given)))[0][key] == used
-
-
 @pytest.mark.parametrize(
     ("text", "flags", "message"),
     [
@@ -84,18 +59,39 @@ def test_the_delay_of_a_rebalance_is_short_and_only_the_user_turns_it_off(scenar
         (None, {"faults": "disk_wipe"}, "must lose nothing"),
         (None, {"unclean_election": "on"}, "must lose nothing"),
         (None, {"security": "ssl"}, "in plaintext"),
+        (None, {"kafka": "2.3.1"}, "need --kafka 2.4.0"),
         (None, {"topic_config": ["retention.ms=5000"]}, "must lose nothing"),
-        (FLOW + "a->b.transforms = mask", {}, "has transforms"),
-        (FLOW + "emit.checkpoints.interval.seconds = -1", {}, "no group could fail over"),
-        (FLOW + "b.producer.acks = 0", {}, "Set acks=all"),
         ("name = connector", {}, "enables no flow"),
-        (FLOW + "emit.checkpoints.enabled = false", {}, "no group could fail over"),
-        (EXAMPLE.read_text(), {"mirror_maker": "3.4.1"}, "no exactly-once mode"),
     ],
 )
 def test_what_cannot_be_tested_is_refused(scenario, text, flags, message):
     with pytest.raises(UsageError, match=message):
         scenario(text, **flags)
+
+
+def test_a_compose_file_is_refused_without_asking_for_a_release(scenario):
+    compose = EXAMPLE.parents[1] / "compose.yaml"
+
+    with pytest.raises(UsageError, match="two built-in clusters"):
+        scenario(compose=[str(compose)])
+
+
+def test_weak_acks_cannot_be_valid(scenario):
+    assert gap_lines(scenario(FLOW + "a.producer.acks = 1")) == []
+    assert "with acks=1" in gap_lines(scenario(FLOW + "b.producer.acks = 1"))[0]
+
+
+def test_validate_names_the_flow_and_each_key(tmp_path):
+    (file := tmp_path / "mm2.properties").write_text(properties("b->a.enabled = true"))
+
+    done = CliRunner().invoke(
+        app, ["validate", "--mirror-maker", "4.4.0", "--mirror-config", str(file), "--json"]
+    )
+
+    mirror = json.loads(done.stdout)["mirror"]
+    assert (mirror["other_flows"], mirror["keys"]["a->b.enabled"]) == (["b->a"], "honoured")
+    assert "MirrorMaker 4.4.0 copies a->b at least once" in done.output
+    assert PLANTED not in done.output
 
 
 @pytest.mark.parametrize("flags", [{"faults": "mirror_kill"}, {"workload": "mirror"}])

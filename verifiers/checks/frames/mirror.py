@@ -34,7 +34,8 @@ declare(
 )
 declare(
     "mirror_stalls",
-    "One row per wait in which MirrorMaker wrote nothing of a `kind`, until `time_ns`.",
+    "One row per wait in which MirrorMaker wrote nothing of a `kind`, until `time_ns`, and "
+    "per task that has failed with an `error`.",
     STALLS_SCHEMA, feature=MIRROR,
 )
 # fmt: on

@@ -56,37 +56,71 @@ def unsafe(offsets: DataFrame, copies: DataFrame, partitions: DataFrame) -> Data
     )
 
 
-def failovers(offsets: DataFrame, copies: DataFrame) -> DataFrame:
-    """Return for each topic and group how many records it has `skipped`, and has `read_again`."""
+def failovers(offsets: DataFrame, copies: DataFrame, partitions: DataFrame) -> DataFrame:
+    """Return for each topic and group how many records it has `skipped`, and has `read_again`.
+
+    It has no offset in `untranslated` partitions with copies. Its auto.offset.reset decides what
+    it does there, so their records are not counted.
+    """
+    given = (
+        offsets.join(F.broadcast(partitions), PLACE)
+        .where(F.col("kind") == F.when(F.col("syncs_groups"), "group").otherwise("checkpoint"))
+        .select(*_OF_GROUP, F.lit(True).alias("has_offset"))
+        .distinct()
+    )
+    resumed = offsets.where("kind = 'failover'").select(*_COLUMNS).join(given, _OF_GROUP, "left")
     is_unread = F.col("offset") >= F.col("upstream")
     is_read = F.col("last_copy") >= F.col("downstream")
+    lacking = F.when(F.col("has_offset").isNull(), F.col("partition"))
     return (
         copies.where((F.col("committed") > 0) & (F.col("copies") > 0))
-        .join(F.broadcast(offsets.where("kind = 'failover'").select(*_COLUMNS)), PLACE)
+        .join(F.broadcast(resumed), PLACE)
         .groupBy("topic", "group")
         .agg(
             F.count_if(is_unread & ~is_read & _is_required()).alias("skipped"),
-            F.count_if(~is_unread & is_read).alias("read_again"),
+            F.count_if(~is_unread & is_read & F.col("has_offset")).alias("read_again"),
+            F.size(F.collect_set(lacking)).alias("untranslated"),
         )
     )
 
 
 def missing_checkpoints(offsets: DataFrame, due: DataFrame) -> DataFrame:
-    """Return the `due` offsets that got no checkpoint, although a sync could translate them."""
+    """Return the `due` offsets that got no checkpoint, although a sync could translate them.
+
+    OffsetSyncStore always keeps the first sync of a partition, or else the last one that went back.
+    So a group at or after that sync is owed a checkpoint that is at least its translation.
+    """
+    in_order = Window.partitionBy(*PLACE).orderBy("position", "timestamp_ms")
+    is_kept = F.coalesce(F.col("upstream") < F.lag("upstream").over(in_order), F.lit(True))
+    sync = F.struct("position", "timestamp_ms", F.col("upstream").alias("at"), "downstream")
     syncs = offsets.where("kind = 'sync'").select(
-        *PLACE, F.col("upstream").alias("at"), "timestamp_ms"
+        *PLACE, F.col("upstream").alias("at"), "timestamp_ms", F.when(is_kept, sync).alias("kept")
+    )
+    given = offsets.groupBy(*_OF_GROUP).agg(
+        F.max(F.when(F.col("kind") == "checkpoint", F.col("downstream"))).alias("previous"),
+        F.bool_or(F.col("kind") == "group").alias("is_synced"),
+    )
+    upstream, has_none = F.col("upstream"), F.col("previous").isNull()
+    is_owed = F.col("kept.at") <= upstream
+    lacks = is_owed & (has_none | (F.col("previous") < F.col("kept.downstream")))
+    kind = (
+        F.when(lacks & F.col("may_be_forgotten"), "forgotten")
+        .when(lacks & ~has_none, "stale")
+        .when(lacks & (F.col("last") > upstream), "lagging")
+        .when(lacks, "missing")
+        .when(has_none, "rewound")
+        .when(F.col("syncs_groups") & ~F.col("is_synced"), "unsynced")
     )
     return (
-        due.join(offsets.where("kind = 'checkpoint'"), _OF_GROUP, "left_anti")
-        .join(syncs, PLACE)
+        due.join(syncs, PLACE)
         .where(F.col("timestamp_ms") <= F.col("since_ms"))
-        .groupBy(*_OF_GROUP, "upstream")
-        .agg(F.min("at").alias("first"), F.max("at").alias("last"))
-        .where(F.col("first") <= F.col("upstream"))
-        .withColumn(
-            "kind", F.when(F.col("last") > F.col("upstream"), "lagging").otherwise("missing")
-        )
-        .drop("first", "last")
+        .groupBy(*due.columns)
+        .agg(F.min("at").alias("first"), F.max("at").alias("last"), F.max("kept").alias("kept"))
+        .where(F.col("first") <= upstream)
+        .join(given, _OF_GROUP, "left")
+        .select(*_OF_GROUP, "upstream", kind.alias("kind"), "previous")
+        .where("kind IS NOT NULL")
+        .distinct()
     )
 
 

@@ -47,14 +47,14 @@ def with_app(arrived=100, **changes):
 FAILED_CONTROL = AppBaseline(time_ns=2, from_ns=1, until_ns=2, rule=(), failure="app-missing")
 
 
-def with_mirror(events=("checkpoint-due", "read"), **figures):
+def with_mirror(events=("checkpoint-due", "read"), spec=(), **figures):
     fields = {
         "checkpoint-due": {"since_ms": 1, "group": "g", "topic": "t", "partition": 0, "offset": 0},
         "read": {"disaster_ms": 1, "partitions": []},
     }
 
     def change(given):
-        given.meta["mirror"] = {"release": "4.4.0"}
+        given.meta["mirror"] = {"release": "4.4.0", **dict(spec)}
         counts = dict.fromkeys(("copied", "syncs", "checkpoints", "synced_offsets"), 100)
         given.figures["mirror"] = counts | figures
         lines = (json.dumps({"event": each, "time_ns": 1, **fields[each]}) for each in events)
@@ -368,6 +368,8 @@ BROKEN: dict[str, list[tuple[str, Change, str]]] = {
         ("no failover", with_mirror(events=["checkpoint-due"]), "The failover was not completed"),
         ("no baseline", with_mirror(events=["read"]), "the baseline was not completed"),
         ("few copies", with_mirror(copied=99), "only 99 records were copied"),
+        ("weak acks", with_mirror(spec={"acks": "1"}), "with acks=1, a leader of the target"),
+        ("no quiet copy", with_mirror(spec={"writes_checkpoints": False}), "the baseline was not"),
         ("no sync", with_mirror(syncs=0), "no offset sync was found"),
         ("no checkpoint", with_mirror(checkpoints=0), "no checkpoint was found"),
         ("no group sync", with_mirror(synced_offsets=0), "no offset was synced to a group"),
