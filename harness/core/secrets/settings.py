@@ -23,6 +23,9 @@ _OF_BROKERS = """
     broker.id cluster.id process.roles node.role broker.rack quorum.voters bootstrap.servers
     zookeeper.connect class.name preallocate assignors super.users ssl.client.auth
     allow.everyone.if.no.acl.found metric.reporters create.topics heap.opts log4j.loggers loglevel
+    min.isr compression.codec record.locks share.sessions bytes.per.second per.ip cache.slots
+    between.snapshots per.snapshot impl.prefix pending.tasks metrics.reporters cipher.suites
+    mapping.rules
 """
 _OF_ZOOKEEPER = "my.id server.id servers commands.whitelist allow.anonymous.login"
 _OF_CLIENTS = """
@@ -53,6 +56,8 @@ def is_harmless(key: str) -> bool:
 def storable(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the settings with only the harmless values. Logs mask the others from now on."""
     MASKS.add_environment({key: text for key, text in settings.items() if not is_harmless(key)})
+    for text in settings.values():
+        MASKS.add_passwords_in(text)
     return {
         key: without_passwords(text) if is_harmless(key) or not text else HIDDEN
         for key, text in settings.items()

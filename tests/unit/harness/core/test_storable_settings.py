@@ -41,3 +41,8 @@ def test_harmless_values_stay_with_any_prefix_and_spelling():
 def test_a_password_inside_a_harmless_value_is_hidden():
     stored = storable({"ssl.truststore.location": f"https://me:{PLANTED}@store/ca"})
     assert stored == {"ssl.truststore.location": "https://me:{hidden}@store/ca"}
+
+
+def test_a_password_inside_a_harmless_value_is_not_logged():
+    storable({"client.id": "https://me:only-here-41c7@store"})
+    assert "only-here-41c7" not in MASKS.apply("client.id = https://me:only-here-41c7@store")
