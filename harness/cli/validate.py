@@ -1,6 +1,7 @@
 """The `validate` command."""
 
 import json
+from contextlib import nullcontext
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -220,13 +221,16 @@ def _check_protocol(scenario: Scenario, *, is_stored: bool) -> "list[CheckResult
         return None
     from harness.host.cache import cache_folder
     from harness.provision.client_packages import ensure_client, reject_unknown_client
+    from harness.run.guard.of_client import guarded_check
     from workloads.clients.conformance.session import check_client, needed_ops
 
     reject_unknown_client(client, say=console.say)
     command = ensure_client(client, say=console.say).command
     path = cache_folder() / "validate-client.log"
     console.say(f"Checking the client against a mock cluster; its stderr: {path}")
-    with path.open("wb") as log:
+    is_users = client.kind == "command"
+    guard = guarded_check(client.command, console.say) if is_users else nullcontext()
+    with path.open("wb") as log, guard:
         checks = list(check_client(command, needed=needed_ops(scenario.workload), log=log))
     console.print_table(
         ["op", "expectation", "result"],
