@@ -1,5 +1,6 @@
 """Tell scenario files, night files and other YAML files apart by their content."""
 
+import re
 from pathlib import Path
 from typing import Any, Literal
 
@@ -7,9 +8,11 @@ from harness.cli.settings import setting_for
 from harness.cli.single_values import COMMANDS, are_templates
 from harness.core.errors import UsageError
 from harness.core.support.input_limits import MAX_SETTINGS_FILE_BYTES
+from harness.core.version import DEFAULT_KAFKA
 from harness.parsers.command_words import are_words
+from harness.parsers.mirror.strimzi import MIRROR_KIND
 
-FileKind = Literal["scenario", "night", "compose", "kubernetes", "known"]
+FileKind = Literal["scenario", "night", "compose", "kubernetes", "mirror", "known"]
 
 
 def kind_of_file(path: Path) -> FileKind:
@@ -34,7 +37,7 @@ def kind_of_file(path: Path) -> FileKind:
     if values.keys() & {"services", "include"}:
         return "compose"
     if values.keys() >= {"apiVersion", "kind"}:
-        return "kubernetes"
+        return "mirror" if re.search(rf"\bkind\W+{MIRROR_KIND}\b", text) else "kubernetes"
     varies = "exclude" in values or any(_varies(name, value) for name, value in values.items())
     return "night" if varies and "steps" not in values else "scenario"
 
@@ -68,6 +71,10 @@ def reject_other_kind(path: Path, *, expected: str, advice: str) -> None:
     others = {
         "compose": ("a Compose file", advice),
         "kubernetes": ("a Kubernetes manifest", "name its cluster by --kubernetes NAMESPACE/NAME"),
+        "mirror": (
+            "a configuration of MirrorMaker",
+            f"write --mirror-maker {DEFAULT_KAFKA} --mirror-config {path}",
+        ),
         "known": ("a file of known findings", f"give it to a campaign as --known {path}"),
     }
     if other := others.get(kind_of_file(path)):

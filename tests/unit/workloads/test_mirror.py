@@ -11,6 +11,7 @@ from faults.mirror_kill import MirrorKill
 from harness.campaigns.narrowing.bisect import on_release
 from harness.campaigns.search.campaign import Search
 from harness.campaigns.search.sampled_settings import run_samples
+from harness.cli.file_kinds import reject_other_kind
 from harness.cli.main import app
 from harness.configuration.gaps import gap_lines
 from harness.core.errors import UsageError
@@ -19,7 +20,7 @@ from harness.core.mirror import MirrorSpec
 from harness.core.scenario import SCENARIOS
 from harness.core.schedule import scheduled_faults
 from harness.core.settings.record import settings
-from tests.mirror_files import FLOW, PLANTED, properties
+from tests.mirror_files import FLOW, PLANTED, properties, strimzi
 from tests.scenarios import scenario_of
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "mirror" / "mm2.properties"
@@ -92,6 +93,16 @@ def test_validate_names_the_flow_and_each_key(tmp_path):
     assert (mirror["other_flows"], mirror["keys"]["a->b.enabled"]) == (["b->a"], "honoured")
     assert "MirrorMaker 4.4.0 copies a->b at least once" in done.output
     assert PLANTED not in done.output
+
+
+def test_strimzis_resource_as_the_scenario_gets_flags_that_work(tmp_path):
+    (file := tmp_path / "mirror.yaml").write_text(f"apiVersion: v1\nkind: Secret\n---\n{strimzi()}")
+
+    with pytest.raises(UsageError, match="a configuration of MirrorMaker") as error:
+        reject_other_kind(file, expected="scenario file", advice="")
+
+    flags = str(error.value).partition("write ")[2].removesuffix(".").split()
+    assert CliRunner().invoke(app, ["validate", *flags]).exit_code == 0
 
 
 @pytest.mark.parametrize("flags", [{"faults": "mirror_kill"}, {"workload": "mirror"}])
