@@ -95,16 +95,12 @@ def _group_of(member: ClientProcess) -> str:
 def _idle_members(
     group: str, members: Sequence[ClientProcess], partitions: dict[str, int]
 ) -> list[str]:
-    """A member may get partitions without records, or none if the others have one each.
-
-    A commit is not awaited if the user has made automatic commits rare.
-    """
+    """A member may get partitions without records, or none if the others have one each."""
     if not any(member.counts.get("polled") for member in members):
         return [f"the group {group} has received no record"]
     work = {member: ClientWork(**member.counts.get("work", {})) for member in members}
     commits = [each.commits for each in work.values() if each.commits is not None]
-    interval_ms = members[0].spec.settings.get("config", {}).get("auto.commit.interval.ms", 0)
-    if commits and not any(commits) and int(interval_ms) <= _USUAL_S * 1000:
+    if commits and not any(commits):
         return [f"the group {group} has had no commit acknowledged"]
     owners = sum(bool(each.owned) for each in work.values())
     is_full = owners >= partitions.get(str(members[0].spec.settings.get("topic")), len(members))

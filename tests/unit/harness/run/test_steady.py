@@ -92,13 +92,11 @@ def test_a_member_needs_no_record_if_the_others_have_every_partition():
     assert "has got no partition" in steady.idle_clients(clients, {"orders": 3})[0]
 
 
-@pytest.mark.parametrize(("interval_ms", "is_awaited"), [("1000", True), ("300000", False)])
-def test_a_group_must_have_committed_unless_its_commits_are_rare(interval_ms, is_awaited):
-    config = (("auto.commit.interval.ms", interval_ms),)
-    clients = working("consumer_group", consumer_config=config)
+def test_a_group_must_have_committed():
+    clients = working("consumer_group")
     clients[-1].counts["work"]["commits"] = 0
 
-    assert ("no commit" in str(steady.idle_clients(clients, {"orders": 6}))) == is_awaited
+    assert "no commit" in steady.idle_clients(clients, {"orders": 6})[0]
 
 
 @pytest.mark.parametrize("has_topic", [False, True])
