@@ -1,5 +1,6 @@
 """The flow that a run tests, with the user's keys that it uses and those that it leaves out."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
@@ -79,6 +80,10 @@ def _enabled_flows(file: MirrorFile, release: tuple[int, ...]) -> list[Flow]:
         check_value(key, file.label(key), file.properties[key].strip(), release)
     if enabled := [flow for flow in every if flow.is_enabled]:
         return enabled
+    known = {f"{flow}.enabled" for flow in every}
+    for key in filter(re.compile(r"[\w.-]+->[\w-]+\.enabled").fullmatch, file.properties):
+        if key not in known:
+            raise UnusableFile(f"enables no flow: `clusters` does not list both aliases of {key}.")
     raise UnusableFile(
         "enables no flow between two of its clusters. Give a file for connect-mirror-maker.sh, "
         "with lines such as `clusters = a, b` and `a->b.enabled = true`, Strimzi's "

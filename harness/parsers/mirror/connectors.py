@@ -42,8 +42,8 @@ class Connector:
 
     @property
     def aliases(self) -> tuple[str, str]:
-        get = self.config.get
-        return get("source.cluster.alias", "source"), get("target.cluster.alias", "target")
+        source = self.config.get("source.cluster.alias", "source")
+        return source.strip(), self.config.get("target.cluster.alias", "target").strip()
 
     def label(self, name: str) -> str:
         return self.labels.get(name, f"{self.place}{name}")

@@ -20,7 +20,7 @@ def parse_file(path: Path, content: bytes) -> MirrorFile:
     """Raise UnusableFile, whose message quotes no line, because that could be a secret."""
     # Java reads properties as Latin-1. Only comments and logins have such characters.
     text = text_of(content, errors="replace")
-    if text.lstrip().startswith(("{", "[")):
+    if text.lstrip().startswith(("{", "[")) or path.suffix == ".json":
         return _of_documents(_json_documents(text))
     if _MANIFEST.search(text) or path.suffix in (".yaml", ".yml"):
         return _of_documents(_yaml_documents(path))

@@ -363,9 +363,10 @@ def test_the_other_connectors_are_named(read):
     assert "MirrorHeartbeatConnector's settings" in key_notes(spec, 3)
 
 
-def test_a_connector_keeps_its_empty_aliases(read):
-    spec = read(json.dumps(connector(**{"source.cluster.alias": "", "target.cluster.alias": ""})))
+def test_a_connector_keeps_its_empty_alias(read):
+    spec = read(json.dumps(connector(**{"source.cluster.alias": "", "target.cluster.alias": " b"})))
 
+    assert (spec.source, spec.target) == ("source", "b")
     assert effective(spec, "connector", "source.cluster.alias") == ""
 
 
@@ -373,7 +374,7 @@ def test_a_connector_keeps_its_empty_aliases(read):
     ("text", "message"),
     [
         ("name = connector", "enables no flow"),
-        ("clusters = a, b\na->c.enabled = true", "enables no flow"),
+        ("clusters = a, b\na->c.enabled = true", "both aliases of a->c.enabled"),
         ("clusters = a, b\na->b.enabled = true # main", "a line of its own"),
         ("clusters = " + ",".join(map(str, range(33))), "limit of 32 clusters"),
         (FLOW + "b.exactly.once.source.support = true", "write enabled or disabled"),
