@@ -153,7 +153,12 @@ def test_stored_cases_invariants_queries_and_clock_offsets_keep_their_results(tm
         ("INVALID", {"mirror-checkpoint": 2, "mirror-offset": 38}),
     ]
     assert verdicts[-2]["app"]["stages"] == stored[-2]["app"]["stages"]
-    assert verdicts[-1]["mirror"] == stored[-1]["mirror"]
+    groups, old = verdicts[-1]["mirror"]["groups"], stored[-1]["mirror"]
+    assert verdicts[-1]["mirror"] == old | {"groups": groups, "untested": []}
+    # A group without checkpoints used to count as one that reads again.
+    assert groups["idle"]["untranslated"] > 0
+    assert groups["idle"]["read_again"] < old["groups"]["idle"]["read_again"]
+    assert groups["ahead"] == old["groups"]["ahead"] | {"untranslated": 0}
     # No event excuses these for a consumer that checks leader epochs, so they have no windows.
     unexcused = {".checked_shares.nonmonotonic-poll", ".checked_shares.poll-skip"}
     for old, new in zip(stored, verdicts, strict=True):
