@@ -4,6 +4,7 @@ import json
 import sys
 import time
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,8 +13,10 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 
 from harness.core.clients.library import CLIENT_COMMAND
 from harness.core.wait import wait_until
+from harness.history.work import ClientWork
 from tests.clients.mock_kafka import PARTITIONS, TOPIC, MockKafka
 from workloads.clients import foreign_client
+from workloads.clients.consumer import count_commit
 from workloads.clients.foreign_client import Consumer, Producer
 from workloads.clients.foreign_pipe import Message, kafka_config
 
@@ -61,6 +64,28 @@ def test_records_are_acknowledged_and_read(producer: Producer, consumer: Consume
     assert [(m.topic(), m.offset(), m.value(), m.error()) for m in read] == [
         (TOPIC, number, b"%d" % number, None) for number in range(5)
     ]
+
+
+def test_no_commit_is_expected_of_a_client_that_lacks_the_op(kafka, producer):
+    producer.produce(TOPIC, b"0", None, 1, lambda *_: None)
+    assert producer.flush(120) == 0
+    work = ClientWork(commits=0)
+    config = {"enable.auto.commit": True, "auto.commit.interval.ms": 10, "group.id": "g"}
+    consumer = Consumer(
+        config | {"bootstrap.servers": kafka.bootstrap, "on_commit": partial(count_commit, work)}
+    )
+    try:
+        consumer.assign([TopicPartition(TOPIC, 1, -2)])
+
+        def has_tried():
+            consumer.consume(1, 0.05)
+            return work.commits != 0
+
+        wait_until(has_tried, timeout_s=60, what="a commit")
+    finally:
+        consumer._pipe.kill()
+
+    assert work.commits is None
 
 
 FAILS_ONCE = """

@@ -278,6 +278,9 @@ def count_commit(work: ClientWork, error: KafkaError | None, tps: list[TopicPart
     is_acked = error is None and (not tps or any(tp.error is None for tp in tps))
     if is_acked or (error is not None and error.code() == KafkaError._NO_OFFSET):
         work.commits = (work.commits or 0) + 1
+    elif error is not None and error.code() == KafkaError._NOT_IMPLEMENTED:
+        # The client protocol lets a custom client go without commits, so none is expected of it.
+        work.commits = None
 
 
 def run(settings: ConsumerSettings, control: Control) -> None:

@@ -378,9 +378,10 @@ class Consumer:
 
     def _completed(self, response: Mapping[str, Any]) -> None:
         self._is_committing = False
-        if self._on_commit is not None and "committed" in response:
-            error = error_of(response["error"]) if "error" in response else None
-            self._on_commit(error, [TopicPartition(*tp) for tp in response["committed"]])
+        error = error_of(response["error"]) if "error" in response else None
+        cannot_commit = error is not None and error.code() == KafkaError._NOT_IMPLEMENTED
+        if self._on_commit is not None and ("committed" in response or cannot_commit):
+            self._on_commit(error, [TopicPartition(*tp) for tp in response.get("committed", ())])
 
     def store_offsets(self, message: Message) -> None:
         """Store the offset after this record for the next auto-commit."""
