@@ -82,8 +82,11 @@ def _explained(counts: Numbers, path: Path, place: int, baseline: Numbers) -> Nu
         own = [
             each.has_got(counts) * _combinations(counts, each.sources, baseline) for each in writers
         ]
-        return np.maximum(np.sum(own, 0), 1)
-    return np.maximum(counts[sources].sum(0), _combinations(counts, sources, baseline[:, :0]))
+        explained: Numbers = np.maximum(np.sum(own, 0), 1)
+    else:
+        pairs = _combinations(counts, sources, baseline[:, :0])
+        explained = np.maximum(counts[sources].sum(0), pairs)
+    return explained
 
 
 def _combinations(counts: Numbers, sources: Sequence[int], baseline: Numbers) -> Numbers:
