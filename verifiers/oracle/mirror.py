@@ -55,9 +55,8 @@ MIRROR = (
         "mirror-checkpoint",
         "A group's offset got no checkpoint, or its checkpoint went back.",
         undecided(
-            "Before 3.7.1, MirrorMaker does not promise to translate an offset that it had copied "
-            "before its task last started. After a failover, the group's auto.offset.reset may "
-            "decide whether it skips records. Use 3.7.1 or later.",
+            "Only 3.7.1 and later translate an offset that was copied before a restart, so here "
+            "the group may skip records.",
             "forgotten",
             source="KAFKA-15905",
         ),
