@@ -100,18 +100,14 @@ def test_a_connector_that_only_copies_is_valid(tmp_path):
 
 
 @pytest.mark.nightly
-def test_a_task_that_fails_in_an_outage_is_a_violation(tmp_path):
-    text = properties(
-        "b.producer.delivery.timeout.ms = 3000",
-        "b.producer.request.timeout.ms = 2000",
-        "b.producer.acks = 1",
-    )
+def test_a_failed_task_is_a_violation(tmp_path):
+    text = properties("b.producer.max.request.size = 1500", "b.producer.acks = 1")
 
-    done = run_file(tmp_path, text)
+    done = run_file(tmp_path, text, f"{SHORT} --record-size 2000")
 
     report = verdict_of(done, tmp_path, "mirror-stuck", possible=["mirror-lost"])
     assert list(report.anomalies["mirror-stuck"].kinds) == ["task"]
-    assert "TimeoutException" in console_of(done)
+    assert "RecordTooLargeException" in console_of(done)
     assert "This run cannot be VALID" in console_of(done)
 
 

@@ -45,7 +45,7 @@ def notes(record: RunRecord) -> list[str]:
             f"{units.counted(section['synced_offsets'], 'group offset')}."
         )
     if failed := section["failed_tasks"]:
-        lines.append(f"A failed task needed {units.counted(failed, 'restart')}.")
+        lines.append(f"A task of MirrorMaker failed {units.counted(failed, 'time')}.")
     if untested := section.get("untested"):
         lines.append(f"Not tested of your configuration: {', '.join(untested)}.")
     return lines

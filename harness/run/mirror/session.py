@@ -218,13 +218,19 @@ class MirrorSession:
     ) -> bool:
         """Wait for as long as `progress` changes. `owed` names a topic with work that is left."""
         state, since_s, context = progress(), time.monotonic(), self._context
+        failures = 0
 
         def is_over() -> bool:
-            nonlocal state, since_s
+            nonlocal state, since_s, failures
             context.report_counts()
-            if error := self.worker.task_failure():
-                context.progress.say(f"A task of MirrorMaker has failed, and is restarted: {error}")
+            if error := not self._is_stuck and self.worker.task_failure():
+                context.progress.say(f"A task of MirrorMaker has failed: {error}")
                 self.record(TaskFailed(time_ns=time.monotonic_ns(), error=error))
+                failures += 1
+                if failures > 1 and not self.spec.restarts_tasks:
+                    # The violation is recorded, and another restart would not help either.
+                    self._is_stuck = True
+                    return True
                 self.worker.instances.restart()
                 occurs(lambda: not self.worker.task_failure(), timeout_s=_STUCK_S, what="its start")
             if (latest := progress()) != state or not (
@@ -236,7 +242,7 @@ class MirrorSession:
         limit_s = 0 if self._is_stuck else min(limit_s, 5 * _STUCK_S)
         what = f"MirrorMaker to write {lacking}"
         has_ended = occurs(is_over, timeout_s=limit_s, interval_s=0.5, stop=context.stop, what=what)
-        if has_ended and not is_done() and (topic := owed()):
+        if has_ended and not (is_done() or self._is_stuck) and (topic := owed()):
             self._is_stuck, still_s = True, round(time.monotonic() - since_s, 1)
             self.record(
                 MirrorStuck(
