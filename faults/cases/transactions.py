@@ -12,7 +12,7 @@ CASES.register("transactional-input")(
         inapplicable=lambda spec, _: "the program reads no input topic" if spec.input == FEED
         else "",
         by_service=lambda fault, app: {"": fault} if app.can_transact else {}, is_limit_of_run=True,
-        without_service="transactions need Kafka 0.11, and a "
+        without_service="transactions need Kafka 0.11 or a service that has them, and a "
         "transaction.state.log.replication.factor of at most the number of brokers",
         advice=tuple(
             Advice(

@@ -158,7 +158,13 @@ HELP_PAGES = {
         }
     ),
     "heal": HelpPage({"": "end every active fault"}),
-    "clean": HelpPage({"": "remove leftovers", "--all": "also runs in progress"}),
+    "clean": HelpPage(
+        {
+            "": "remove leftovers",
+            "--all": "also runs in progress",
+            "--bootstrap kafka:9092": "topics and groups of ended runs",
+        }
+    ),
     "list": HelpPage(
         {
             "faults": "what can be injected",

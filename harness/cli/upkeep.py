@@ -24,6 +24,10 @@ Bootstrap = Annotated[
     list[str] | None,
     typer.Option("--bootstrap", metavar="HOST:PORT,…", help="Check the login and the ACLs there."),
 ]
+CleanedBootstrap = Annotated[
+    list[str] | None,
+    typer.Option("--bootstrap", metavar="HOST:PORT,…", help="Remove what ended runs left there."),
+]
 MayRead = Annotated[
     list[str] | None,
     typer.Option("--app-may-read", metavar="TOPIC,…", help="Also check Read on these topics."),
@@ -92,17 +96,39 @@ def clean(
     everything: Annotated[
         bool, typer.Option("--all", help="Include runs in progress, except those of other jobs.")
     ] = False,
+    bootstrap: CleanedBootstrap = None,
     kubernetes: Kubernetes = None,
     context: KubeContext = None,
     client_config: ClientConfig = None,
 ) -> None:
-    """Remove the containers, networks and volumes that runs left behind.
+    """Remove the containers, networks, volumes and temporary folders that runs left behind.
 
-    With --kubernetes, remove a run's topics, agents, cordons and annotations there instead.
+    With --bootstrap, remove the topics and groups of ended runs there instead of containers. With
+    --kubernetes, remove a run's topics, agents, cordons and annotations there.
     """
-    if spec := _cluster_on_kubernetes(
+    from harness.host.temporary import remove_abandoned_folders
+
+    servers = ",".join(_items(bootstrap))
+    spec = _cluster_on_kubernetes(
         kubernetes=kubernetes, kube_context=context, client_config=client_config
-    ):
+    )
+    if bootstrap is not None and not servers:
+        raise UsageError("clean --bootstrap needs the HOST:PORT of a broker.")
+    if servers and (spec or everything):
+        raise UsageError(
+            "clean --bootstrap removes only what ended runs have left on that cluster: leave out "
+            f"{'--kubernetes' if spec else '--all'}."
+        )
+    for folder in remove_abandoned_folders():
+        console.say(f"Removed the temporary folder {folder}.")
+    if servers:
+        from harness.cluster.outside_cleanup import clean as clean_outside
+        from harness.security.access import Access
+
+        if not clean_outside(Access(servers, client_config), console.say):
+            console.say("No ended run has left anything there.")
+        return
+    if spec:
         from harness.cluster.kubernetes.cleanup import clean as clean_cluster
 
         has_cleaned = clean_cluster(spec, everything=everything, say=console.say)

@@ -1,15 +1,14 @@
 """Starts the gateway, through which the clients of this machine can reach a cluster."""
 
-import shutil
 import sys
-import tempfile
 from collections.abc import Mapping
+from contextlib import ExitStack
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import Any
 
 from harness.core.cluster import Address
 from harness.core.errors import ClusterBroken
+from harness.host.temporary import owned_folder
 from harness.processes.child import ChildFailed, ChildProcess
 from harness.provision.message_definitions import definitions_file
 from harness.security.access import Access
@@ -22,10 +21,14 @@ _ERROR, _WARNING = "ERROR ", "WARNING "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OwnNames:
-    """The prefix of a run's topics, groups and transactional ids, and the topics that lack it."""
+    """The prefix of a run's topics, groups and transactional ids, and the topics that lack it.
+
+    With `lists_own`, the brokers never get a request for all topics.
+    """
 
     prefix: str
     readable: tuple[str, ...] = ()
+    lists_own: bool = False
 
 
 class Gateway:
@@ -49,7 +52,8 @@ class Gateway:
             "definitions": str(definitions_file()), "brokers": list(brokers.items()),
             "security": access.security(), "tunnel": tunnel,
         }  # fmt: skip
-        self._folder = Path(tempfile.mkdtemp(prefix="kafka-chaos-gateway-"))
+        self._files = ExitStack()
+        self._folder = self._files.enter_context(owned_folder("gateway"))
         self._child = ChildProcess([sys.executable, "-m", program])
         try:
             started = self.ask(settings | {"folder": str(self._folder)}, timeout_s=_START_S)
@@ -115,7 +119,7 @@ class Gateway:
 
     def close(self) -> None:
         self._child.close()
-        shutil.rmtree(self._folder, ignore_errors=True)
+        self._files.close()
 
 
 @dataclass(frozen=True, slots=True)

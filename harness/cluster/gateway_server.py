@@ -19,7 +19,7 @@ from typing import Any
 from harness.gateway.codec import Codec
 from harness.gateway.ends import End
 from harness.gateway.entrance import Entrance
-from harness.gateway.names import Names
+from harness.gateway.listing import names_for
 from harness.gateway.proxy import Reply, tune
 from harness.gateway.view import Address
 from harness.security.tls import serving_context, verifying_context
@@ -62,7 +62,7 @@ class _Server:
         context, authority = self._added_tls if adds_tls else (self._to_clients, self.authority)
         entrance = Entrance(
             self._codec, self._brokers, self._dial, context,
-            names=Names(**names) if names else None, has_aliases=has_aliases,
+            names=names_for(**names) if names else None, has_aliases=has_aliases,
         )  # fmt: skip
         self._entrances.append(entrance)
         number = len(self._entrances) - 1

@@ -2,6 +2,7 @@
 
 import copy
 import logging
+import math
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -29,7 +30,7 @@ from harness.core.cluster import (
     Processes,
     TopicSpec,
 )
-from harness.core.deployment.spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec, clean_command
 from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import numbers
 from harness.core.view import Partition, PartitionState
@@ -57,7 +58,8 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
     `access` is for the harness's own clients, and `client_access` for those under test.
 
     `place_on` restricts replicas to these brokers; if empty, Kafka chooses. `timing_s` holds the
-    duration of each startup and shutdown step.
+    duration of each startup and shutdown step. `retention_s` is for how long the run's topics keep
+    a record, if the cluster has imposed a limit.
     """
 
     def __init__(
@@ -75,6 +77,7 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         self.zookeeper = zookeeper
         self.admin = Admin(admin_access, kafka=spec.kafka, zookeeper=zookeeper, place_on=place_on)
         self.timing_s: dict[str, float] = {}
+        self.retention_s = math.inf
         self._folder = folder
         self._admin_access = admin_access
         # Cached, because metadata is polled many times a second and this reads a file.
@@ -393,7 +396,12 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
     def create_topic(self, topic: TopicSpec) -> None:
         """Create a topic and read its configuration back, as `Admin.create_topic` does."""
         self._reject_existing(topic)
-        self.admin.create_topic(topic)
+        self.admin.add_topic(topic)
+        # Before the check, so that a topic which fails it is deleted too.
+        self._note_topic(topic)
+        self.admin.check_topic(topic)
+
+    def _note_topic(self, topic: TopicSpec) -> None:
         self._created_topics[topic.name] = topic
 
     def delete_topics(self, names: Collection[str]) -> None:
@@ -406,7 +414,8 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
         if not self.spec.backend.owns_cluster and self.partition_count(topic.name):
             raise UsageError(
                 f"The cluster at {self.bootstrap} has a topic {topic.name!r} already, and a run "
-                "deletes its topics at its end: delete it yourself if it was left behind by a run."
+                "deletes its topics at its end. If an ended run has left it behind, "
+                f"`{clean_command(self.spec)}` removes it."
             )
 
     def alter_topic(self, topic: str, settings: Mapping[str, str]) -> None:

@@ -49,7 +49,7 @@ def owning(file: Path) -> Iterator[None]:
         try:
             yield
         finally:
-            file.unlink()
+            file.unlink(missing_ok=True)
 
 
 def is_owned(file: Path) -> bool:
@@ -78,10 +78,13 @@ def _place() -> str:
 
 
 def _start(pid: int) -> str:
-    """Return a process's start time in hundredths of a second; empty if it does not exist."""
+    """Return a process's start time in hundredths of a second; empty if it has ended."""
     try:
         # Linux counts from the boot. psutil adds the time of that, which moves with the clock.
         boot_s = psutil.boot_time() if sys.platform == "linux" else 0
-        return str(round((psutil.Process(pid).create_time() - boot_s) * 100))
+        process = psutil.Process(pid)
+        # In a container without an init process, nothing may ever reap a killed harness.
+        is_dead = process.status() == psutil.STATUS_ZOMBIE
+        return "" if is_dead else str(round((process.create_time() - boot_s) * 100))
     except psutil.Error:
         return ""

@@ -19,7 +19,7 @@ from harness.cluster.pool import ClusterPool
 from harness.cluster.protocol.metadata import Shortfall
 from harness.core.clients.library import ClientRuntime
 from harness.core.cluster import TopicSpec
-from harness.core.deployment.spec import ClusterSpec
+from harness.core.deployment.spec import ClusterSpec, clean_command
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout, is_disk_full
 from harness.core.support.progress import Progress
 from harness.core.wait import StopOf, occurs, wait_until
@@ -45,6 +45,7 @@ from harness.run.disk_watch import DiskWatch
 from harness.run.existing_topics import create_topics
 from harness.run.machine_watch import MachineWatch
 from harness.run.monitor import Monitor
+from harness.run.outside_watch import outside_watcher
 from harness.run.replica_limit import limit_warning, replica_limit_bytes
 from harness.run.sampler import Sampler
 from harness.run.step_limits import had_no_time_for_faults
@@ -250,6 +251,9 @@ class Runner:
             reasons=self._reasons, client=client, runtime=runtime, deadline_s=self.deadline_s,
             replaced_unreplicated=tuple(unreplicated), give_up=self._give_up,
         )  # fmt: skip
+        if outside := outside_watcher(self.run, context):
+            outside.start()
+            stack.callback(self._stop_watching, outside)
         # Clients are stopped before the cluster is released, even after an error.
         stack.callback(context.abandon_clients)
         self.run.carry_out(context)
@@ -260,6 +264,7 @@ class Runner:
         )
         self._ended_early = context.ended_early
         self._recover(context)
+        self._raise_cause()
         if (run_dir.path / OPERATIONS_JOURNAL).exists():
             timeout_s = _READ_BACK_S if self._has_recovered else 0
             check_at_end(cluster.operations, timeout_s=timeout_s, stop=self.stop)
@@ -289,6 +294,7 @@ class Runner:
     def _recover(self, context: RunContext) -> None:
         with context.phase("recover"):
             ended = self._await_recovery(context)
+            self._raise_cause()
             serves = self._has_recovered and context.await_working()
             if self._has_recovered and not context.ended_early:
                 context.await_progress()
@@ -324,10 +330,10 @@ class Runner:
         try:
             context.cluster.await_full_isr(
                 context.topics, timeout_s=self.run.full_isr_within_s, without=context.left_down,
-                is_vain=lambda: self._is_overdue or ended.is_permanent(),
+                is_vain=lambda: bool(self._is_overdue or self.cause) or ended.is_permanent(),
             )  # fmt: skip
         except WaitTimeout:
-            if self._is_overdue:
+            if self._is_overdue or self.cause:
                 # The cluster has not had its time to recover, so there is no result to record.
                 self._has_recovered = False
                 return ()
@@ -466,7 +472,8 @@ class Runner:
         is_kept = self.keep_cluster == "always" or (self.keep_cluster == "failed" and failed)
         if is_kept and not (cluster.spec.backend.manages_pods or cluster.spec.is_prefixed):
             self.progress.say(
-                f"The cluster is kept at {cluster.bootstrap}; `kafka-chaos clean` removes it."
+                f"The cluster is kept at {cluster.bootstrap}; `{clean_command(cluster.spec)}` "
+                f"removes {'it' if cluster.spec.backend.owns_cluster else 'the topics'}."
             )
             return
         is_sound = not failed and self._is_reusable

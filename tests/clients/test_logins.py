@@ -12,7 +12,7 @@ from harness.cluster.outside_cluster import count_brokers, log_in_to
 from harness.cluster.protocol import kafka_python
 from harness.cluster.protocol.broker_socket import BrokerSocket
 from harness.cluster.protocol.listener_probes import probe_listeners
-from harness.core.errors import KafkaChaosError
+from harness.core.errors import KafkaChaosError, UsageError
 from harness.core.wait import occurs
 from harness.security.access import Access
 from harness.security.certificates import loopback_identity
@@ -132,3 +132,12 @@ def test_a_peer_that_the_settings_trust_is_reached(connect, path):
 
 def test_verification_can_be_turned_off(connect):
     assert connect("socket", "plain", "enable.ssl.certificate.verification=false")
+
+
+@pytest.mark.parametrize("trust", ["other.pem", "right.pem"])
+def test_a_certificate_that_fails_verification_is_a_usage_error(connect, peer, tmp_path, trust):
+    connect("socket", "plain", f"ssl.ca.location={trust}")
+    host, port = peer.server_address
+
+    with pytest.raises(UsageError, match=r"ssl\.truststore\.location or ssl\.ca\.location"):
+        log_in_to(Access(f"{host}:{port}", str(tmp_path / "client.properties")), timeout_s=60)

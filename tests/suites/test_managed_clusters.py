@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -174,7 +175,8 @@ class TestThreeBrokersWithAcls:
         words = command(secured, tmp_path, BILLING)
         with subprocess.Popen(words, stderr=subprocess.PIPE, text=True) as harness:
             next(line for line in harness.stderr if "Baseline" in line)
-            assert len(secured.snapshot().groups) == len(before.groups) + 1
+            # The program's group, and the run's record.
+            assert len(secured.snapshot().groups) == len(before.groups) + 2
             children = psutil.Process(harness.pid).children(recursive=True)
             harness.send_signal(signal.SIGKILL)
 
@@ -182,3 +184,25 @@ class TestThreeBrokersWithAcls:
             lambda: secured.snapshot() == before, timeout_s=120, interval_s=2, what="cleanup"
         )
         assert psutil.wait_procs(children, timeout=60)[1] == []
+
+    def test_clean_removes_what_remains_if_all_processes_are_killed(self, secured, tmp_path):
+        before = secured.snapshot()
+        login = ("--bootstrap", secured.bootstrap, "--client-config", secured.client_config)
+        words = command(secured, tmp_path, BILLING)
+        with subprocess.Popen(words, stderr=subprocess.PIPE, text=True) as harness:
+            next(line for line in harness.stderr if "Baseline" in line)
+            assert "is still going" in execute(*CLI, "clean", *login).stderr
+            root = psutil.Process(harness.pid)
+            processes = [root, *root.children(recursive=True)]
+            # Stopped first, so that none of them can react to the end of another.
+            for number in (signal.SIGSTOP, signal.SIGKILL):
+                for process in processes:
+                    with suppress(psutil.NoSuchProcess):
+                        process.send_signal(number)
+        assert secured.snapshot() != before
+
+        done = execute(*CLI, "clean", *login)
+
+        assert done.returncode == 0, done.stderr
+        assert "Removed the temporary folder" in done.stderr
+        wait_until(lambda: secured.snapshot() == before, timeout_s=30, what="the deletion")

@@ -2,18 +2,17 @@
 
 import inspect
 import logging
-import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from pathlib import Path
 
 from harness.core.scenario import Scenario
 from harness.core.support.progress import Progress
 from harness.core.workload_hooks import workload_hooks
 from harness.host.idle_time import IdleTime
 from harness.host.niceness import VERIFIER_NICENESS, lower_thread_priority
+from harness.host.temporary import owned_folder
 from verifiers.report import write_report
 from verifiers.spark.calls import each_call_within
 from verifiers.spark.session import TINY_ROWS, open_session
@@ -84,8 +83,8 @@ class EarlySpark:
             log.debug("Spark was not warmed up.", exc_info=True)
 
     def _rehearse(self) -> None:
-        with tempfile.TemporaryDirectory(prefix="kafka-chaos-warm-up-") as folder:
-            run = write_run(Path(folder, "run"), sent=TINY_ROWS, has_program=self._has_program)
+        with owned_folder("warm-up") as folder:
+            run = write_run(folder / "run", sent=TINY_ROWS, has_program=self._has_program)
             # Their decorators would print that the user's run is waiting.
             (report,) = inspect.unwrap(verify_all)([run], say=log.debug)
             if isinstance(report, Report) and not self._is_cancelled:

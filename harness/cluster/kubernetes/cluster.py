@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from confluent_kafka import KafkaError
 
@@ -68,7 +69,7 @@ class _RecordingAdmin(Admin):
         super().__init__(access, kafka=kafka)
         self._ledger = ledger
 
-    def create_topic(self, topic: TopicSpec, *, timeout_s: float = 30.0) -> None:
+    def add_topic(self, topic: TopicSpec, **options: Any) -> None:  # noqa: ANN401 (those of Admin)
         topics, names = self._ledger.changes.topics, self.all_topic_names()
         if names is None:
             raise ClusterBroken("No broker lists the cluster's topics.")
@@ -77,7 +78,7 @@ class _RecordingAdmin(Admin):
         topics[topic.name] = None
         self._ledger.save()
         try:
-            super().create_topic(topic, timeout_s=timeout_s)
+            super().add_topic(topic, **options)
         except UsageError as error:
             if error_code(error) == KafkaError.TOPIC_ALREADY_EXISTS:
                 del topics[topic.name]

@@ -19,6 +19,7 @@ from confluent_kafka import (
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
+    ClusterMetadata,
     ConfigEntry,
     ConfigResource,
     ConfigSource,
@@ -36,10 +37,11 @@ from harness.cluster.protocol.admin_requests import (
     retry_request,
 )
 from harness.cluster.protocol.effective_config import reject_ignored_config, takes_effect
-from harness.cluster.protocol.metadata import Watermark
+from harness.cluster.protocol.metadata import Scope, Watermark
 from harness.cluster.protocol.zookeeper import ZooKeeper
 from harness.core.cluster import TopicSpec
-from harness.core.errors import ClusterBroken, UsageError
+from harness.core.deployment.spec import NAME_PREFIX
+from harness.core.errors import ClusterBroken, UsageError, WaitTimeout
 from harness.core.version import (
     FIRST_DELETIONS,
     FIRST_ELECTIONS,
@@ -68,12 +70,21 @@ CLIENT_CONFIG = {
     "log_level": "2",
 }
 
+NO_TOPIC = f"{NAME_PREFIX}?"
+"""Asking for this invalid name gives only the brokers, and can create nothing. `describe_cluster`
+would too, but in confluent-kafka 2.16 it crashes the process if the cluster has no id."""
+
 _REFRESH_TIMEOUT_S = 1.0  # high watermarks are polled once a second
 # After more polls of one kind without a response, the client is replaced. Metadata gets more,
 # because it fails during every outage.
 _MAX_FAILED_POLLS = {"watermarks": 3, "metadata": 10}
 _CONTROLLER_TIMEOUT_S = 10.0  # the controller may have moved, so the request is repeated
 _DESCRIBE_TIMEOUT_S = 5.0  # librdkafka can miss that the broker it waits for has come up
+_UNLISTED = (
+    KafkaError.UNKNOWN_TOPIC_OR_PART,
+    KafkaError.TOPIC_AUTHORIZATION_FAILED,
+    KafkaError.TOPIC_EXCEPTION,
+)
 _EMPTY_GROUP_S = 90.0
 _REGISTRATION_S = 5.0  # time for a new registration to reach the controller and every broker
 
@@ -82,7 +93,8 @@ class Admin:
     """An admin client that sends each request to any broker that responds.
 
     `kafka` is the brokers' version, which selects the protocol for old brokers. `place_on`
-    restricts replicas to those brokers. Methods raise UsageError if Kafka rejects a request as
+    restricts replicas to those brokers. With a `scope`, "all topics" are those that it returns, and
+    no request asks for any other's metadata. Methods raise UsageError if Kafka rejects a request as
     invalid, and ClusterBroken if it fails or times out.
     """
 
@@ -93,7 +105,9 @@ class Admin:
         kafka: str = "unknown",
         zookeeper: ZooKeeper | None = None,
         place_on: Sequence[int] = (),
+        scope: Scope | None = None,
     ) -> None:
+        self._scope = scope
         # An unknown version is treated as the newest.
         self._version = numbers(kafka) or (999,)
         self._zookeeper = zookeeper
@@ -192,6 +206,32 @@ class Admin:
 
     def create_topic(self, topic: TopicSpec, *, timeout_s: float = 30.0) -> None:
         """Create a topic, and check that its configuration took effect."""
+        self.add_topic(topic, timeout_s=timeout_s)
+        self.check_topic(topic, timeout_s=timeout_s)
+
+    def check_topic(self, topic: TopicSpec, *, timeout_s: float = 30.0) -> None:
+        """Raise ClusterBroken unless a new topic has the configuration that was requested."""
+        if topic.config:
+            effective = self.new_topic_config(topic.name, timeout_s=timeout_s)
+            reject_ignored_config(f"topic {topic.name!r}", dict(topic.config), effective)
+
+    def new_topic_config(self, topic: str, *, timeout_s: float = 30.0) -> dict[str, str]:
+        # A new topic reaches the brokers one by one, and any of them may get this request.
+        unknown = {KafkaError.UNKNOWN_TOPIC_OR_PART}
+        return self._retry(lambda: self.topic_config(topic), unknown, timeout_s)
+
+    def add_topic(
+        self,
+        topic: TopicSpec,
+        *,
+        timeout_s: float = 30.0,
+        validate_only: bool = False,
+        awaits_brokers: bool = True,
+    ) -> None:
+        """Create a topic without reading it back. A replication factor of -1 is the brokers'.
+
+        With `awaits_brokers`, a refused replication factor may mean that some are still starting.
+        """
         assignment: Sequence[Sequence[int]] = topic.assignment
         if self._place_on and not assignment:
             assignment = round_robin(self._place_on, topic.partitions, topic.replication_factor)
@@ -213,7 +253,9 @@ class Admin:
             nonlocal lost_response
             self._await_controller(timeout_s)
             attempt_s = min(timeout_s, _CONTROLLER_TIMEOUT_S)
-            futures = self._client.create_topics([new], request_timeout=attempt_s)
+            futures = self._client.create_topics(
+                [new], request_timeout=attempt_s, validate_only=validate_only
+            )
             try:
                 await_result(futures[topic.name], f"create topic {topic.name!r}", attempt_s)
             except ClusterBroken as error:
@@ -224,20 +266,15 @@ class Admin:
                 if lost_response and error_code(error) == KafkaError.TOPIC_ALREADY_EXISTS:
                     return
                 too_few_brokers = error_code(error) == KafkaError.INVALID_REPLICATION_FACTOR
-                if too_few_brokers and self._has_brokers(topic.replication_factor):
+                if (
+                    too_few_brokers
+                    and awaits_brokers
+                    and self._has_brokers(topic.replication_factor)
+                ):
                     raise ClusterBroken(str(error)) from error.__cause__
                 raise
 
         self._retry(create, STALE_CONTROLLER | NO_RESPONSE, timeout_s)
-        requested = dict(topic.config)
-        if requested:
-            # A new topic reaches the brokers one by one, and any of them may get this request.
-            effective = self._retry(
-                lambda: self.topic_config(topic.name),
-                {KafkaError.UNKNOWN_TOPIC_OR_PART},
-                timeout_s,
-            )
-            reject_ignored_config(f"topic {topic.name!r}", requested, effective)
 
     def _has_brokers(self, count: int) -> bool:
         return occurs(
@@ -279,10 +316,25 @@ class Admin:
 
     def _metadata(self, topic: str | None = None, *, timeout_s: float = 3.0) -> Any | None:  # noqa: ANN401 (the client has no types)
         try:
+            if topic is None and self._scope:
+                return self._metadata_of(self._scope(), timeout_s=timeout_s)
             return self._client.list_topics(topic, timeout=timeout_s)
         except KafkaException as error:
             log.debug("No metadata: %s", error)
             return None
+
+    def _metadata_of(self, topics: Collection[str], *, timeout_s: float) -> ClusterMetadata:
+        """Return what a listing would, if the cluster had no topics besides these."""
+        names = topics or [NO_TOPIC]
+        responses = [self._client.list_topics(name, timeout=timeout_s) for name in names]
+        merged = responses[-1]
+        merged.topics = {
+            name: entry
+            for response in responses
+            for name, entry in response.topics.items()
+            if entry.error is None or entry.error.code() not in _UNLISTED
+        }
+        return merged
 
     def topic_config(self, topic: str) -> dict[str, str]:
         """Return a topic's effective configuration; before Kafka 0.11, only its overrides."""
@@ -300,6 +352,13 @@ class Admin:
             return None
         # librdkafka prints standard base64, and Kafka the URL-safe alphabet.
         return str(described.topic_id).replace("+", "-").replace("/", "_")
+
+    def awaited_topic_id(self, topic: str) -> str | None:
+        """As `topic_id`, for a topic that may not have reached every broker yet."""
+        with suppress(WaitTimeout):
+            what = f"the id of {topic}"
+            return wait_until(partial(self.topic_id, topic), timeout_s=_REGISTRATION_S, what=what)
+        return None
 
     def broker_config(self, node_id: int) -> dict[str, str]:
         """Return the effective configuration of a running broker; secrets are left out."""

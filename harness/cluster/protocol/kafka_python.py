@@ -123,7 +123,7 @@ def remove_members(access: Access, group: str, member_ids: Sequence[str]) -> tup
         return tuple(member for member, error in errors.items() if error is NoError)
 
 
-def delete_groups(access: Access, prefix: str = "") -> list[str]:
+def delete_groups(access: Access, prefix: str | tuple[str, ...] = "") -> list[str]:
     """Try to delete the groups with a prefix, after removing their classic members; list them."""
     with _connected(access, "delete the groups") as client:
         from kafka.admin import MemberToRemove

@@ -1,10 +1,13 @@
 """Records of cluster metadata, from a broker or from ZooKeeper."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
 from harness.core.view import PartitionState
+
+Scope = Callable[[], Collection[str]]
+"""Returns the only topics that a client asks about, on a cluster that has other people's too."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

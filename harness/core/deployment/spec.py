@@ -84,11 +84,13 @@ def require_kubernetes_names(target: str, agent_namespace: str) -> None:
 
 def clean_command(spec: "ClusterSpec") -> str:
     """Return the command that removes what a run on a cluster has left behind."""
-    flags = (
-        ["--kubernetes", spec.kubernetes, "--context", str(spec.kube_context)]
-        if spec.kubernetes
-        else []
-    )
+    flags = []
+    if spec.kubernetes:
+        flags = ["--kubernetes", spec.kubernetes, "--context", str(spec.kube_context)]
+    elif spec.bootstrap:
+        flags = ["--bootstrap", spec.bootstrap]
+    if flags and spec.client_config:
+        flags += ["--client-config", spec.client_config]
     return shlex.join(["kafka-chaos", "clean", *flags])
 
 

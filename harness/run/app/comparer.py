@@ -7,7 +7,6 @@ import sys
 import threading
 from contextlib import closing
 from pathlib import Path
-from tempfile import TemporaryDirectory
 
 from harness.app_records import rows
 from harness.app_records.render import Renderer
@@ -18,6 +17,7 @@ from harness.core.app.formats import AppFormats
 from harness.core.app.model import FEED, AppSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.history.tables import table_file
+from harness.host.temporary import owned_folder
 from harness.journals.app import AppCompared
 from harness.journals.comparison import Request, Response
 from harness.journals.parsing import parse
@@ -52,14 +52,14 @@ class Comparer:
 
 def check_queries(spec: AppSpec, formats: AppFormats) -> Response:
     """Execute the queries on sample inputs, and return the expected rows, or raise UsageError."""
-    with TemporaryDirectory(prefix="kafka-chaos-") as folder, closing(Comparer()) as comparer:
+    with owned_folder("queries") as folder, closing(Comparer()) as comparer:
         cuts = {
-            name: _sample(table_file(Path(folder), number), name, formats).cut()
+            name: _sample(table_file(folder, number), name, formats).cut()
             for number, name in enumerate(spec.tables)
         }
         compared = AppCompared(time_ns=0, tables=cuts)
         result = comparer.compare(
-            Request(folder=folder, spec=spec, compared=compared, is_sample=True)
+            Request(folder=str(folder), spec=spec, compared=compared, is_sample=True)
         )
     if result.error:
         raise UsageError(result.error)

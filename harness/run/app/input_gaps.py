@@ -10,6 +10,10 @@ from confluent_kafka import Consumer, TopicPartition
 
 from harness.app_records.render import Renderer
 from harness.cluster.protocol.admin import CLIENT_CONFIG, Admin
+from harness.cluster.protocol.broker_socket import BrokerSocket
+from harness.cluster.protocol.transaction_support import transaction_error
+from harness.core.cluster import Address
+from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.version import FIRST_IDEMPOTENCE, numbers
 from harness.core.wait import occurs
@@ -20,17 +24,31 @@ _GAPS = 2
 """A Fetch request that is already waiting may return the records before the first gap."""
 _GAPS_S, _SLOW_GAPS_S = 20.0, 40.0
 """The second is added if there are some gaps: on a busy machine, a transaction takes a second."""
+_PROBE_S = 5.0
 _REPLICAS = "transaction.state.log.replication.factor"
 
 
-def permits_transactions(admin: Admin, kafka: str) -> bool:
-    """Return False if the brokers are too old, or too few for the topic of the transactions."""
-    if () < numbers(kafka) < FIRST_IDEMPOTENCE:
+def permits_transactions(admin: Admin, access: Access, spec: ClusterSpec) -> bool:
+    """Return False if the brokers have no transactions, or are too few for their topic."""
+    if () < numbers(spec.kafka) < FIRST_IDEMPOTENCE:
+        return False
+    if not (addresses := admin.addresses()):
+        return True
+    node, address = next(iter(addresses.items()))
+    if spec.bootstrap and not _has_transactions(address, access):
         return False
     # A user may lack the permission to read that setting.
     with suppress(KafkaChaosError):
-        if nodes := list(admin.addresses()):
-            return int(admin.broker_config(nodes[0]).get(_REPLICAS, 1)) <= len(nodes)
+        return int(admin.broker_config(node).get(_REPLICAS, 1)) <= len(addresses)
+    return True
+
+
+def _has_transactions(address: Address, access: Access) -> bool:
+    with (
+        suppress(OSError),
+        closing(BrokerSocket(address, access.security(), timeout_s=_PROBE_S)) as broker,
+    ):
+        return transaction_error(broker) is not None
     return True
 
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from harness.cluster.protocol.admin import Admin
+from harness.cluster.protocol.hosted_topics import add_accepted
 from harness.core.app.traffic import Traffic
 from harness.core.cluster import TopicSpec
 from harness.core.errors import ClusterBroken, UsageError
@@ -31,5 +32,5 @@ class NamedTopics:
             with suppress(ClusterBroken):
                 # The name is invalid, or the broker or the program has just created the topic.
                 with suppress(UsageError):
-                    self._admin.create_topic(topic)
+                    add_accepted(self._admin, topic)
                 self._known.add(name)

@@ -64,7 +64,7 @@ class Pipeline:
         self._journal, admin = APP_EVENTS.open(context.run_dir.path), Admin(access)
         self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
         self.other_topics = OtherTopics(spec, context, admin)
-        self.can_transact = permits_transactions(admin, context.cluster.spec.kafka)
+        self.can_transact = permits_transactions(admin, access, context.cluster.spec)
         self.stages: list[AppSession] = []
         self.watchers: list[Watcher] = []
         context.at_end.append(self._close)

@@ -67,9 +67,9 @@ def test_a_single_broker_has_transactions_only_if_it_needs_no_replica(
     config = {"transaction.state.log.replication.factor": str(replicas)}
     described = Mock(side_effect=[config if replicas else ClusterBroken("not authorized")])
     admin = SimpleNamespace(addresses=lambda: {1: ("localhost", 1)}, broker_config=described)
-    case = CASES["transactional-input"]
+    case, spec = CASES["transactional-input"], SimpleNamespace(kafka=kafka, bootstrap=None)
 
-    app = SimpleNamespace(can_transact=permits_transactions(admin, kafka))
+    app = SimpleNamespace(can_transact=permits_transactions(admin, None, spec))
 
     assert bool(case.by_service(case.fault, app)) is is_permitted
 

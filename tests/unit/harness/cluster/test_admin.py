@@ -36,8 +36,8 @@ class _YoungCluster:
         brokers = dict.fromkeys(range(1, 1 + next(self.brokers)))
         return SimpleNamespace(controller_id=self.known, brokers=brokers)
 
-    def create_topics(self, topics: Any, *, request_timeout: float) -> Any:
-        del request_timeout
+    def create_topics(self, topics: Any, *, request_timeout: float, validate_only: bool) -> Any:
+        del request_timeout, validate_only
 
         def result(timeout: float) -> int | None:
             del timeout

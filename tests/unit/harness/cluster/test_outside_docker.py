@@ -3,6 +3,7 @@
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -45,8 +46,17 @@ class _Admin:
     def broker_config(self, node_id: int) -> dict[str, str]:
         return {"broker.id": str(node_id)}
 
-    def create_topic(self, topic: TopicSpec) -> None:
+    def add_topic(self, topic: TopicSpec) -> None:
         self.topics.append(topic.name)
+
+    def check_topic(self, topic: TopicSpec) -> None:
+        assert topic.name in self.topics
+
+    def awaited_topic_id(self, topic: str) -> str:
+        return f"id-of-{topic}"
+
+    def all_topic_names(self) -> set[str]:
+        return set(self.topics)
 
     def delete_topics(self, names: list[str]) -> None:
         self.deleted += names
@@ -60,6 +70,10 @@ class _Admin:
 def cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> OutsideCluster:
     admin = _Admin("orders")
     monkeypatch.setattr("harness.cluster.kafka_cluster.Admin", lambda *_, **__: admin)
+    monkeypatch.setattr(outside_cluster, "Admin", lambda *_, **__: admin)
+    monkeypatch.setattr(outside_cluster, "Groups", MagicMock())
+    monkeypatch.setattr(outside_cluster, "RecordKeeper", MagicMock())
+    monkeypatch.setattr(outside_cluster.own_names, "remove_groups_of", MagicMock())
     monkeypatch.setattr(outside_cluster, "log_in_to", lambda *_, **__: admin.addresses())
     return connect(OUTSIDE, folder=tmp_path, say=lambda _: None)
 
