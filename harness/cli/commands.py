@@ -54,7 +54,18 @@ class Command(TyperCommand):
                 words.append(f"{argument.flag}={','.join(values)}")
             else:
                 words += argument.words
-        return list(super().parse_args(ctx, words))
+        try:
+            return list(super().parse_args(ctx, words))
+        except Exception as error:
+            self._suggest_longer_flags(error)
+            raise
+
+    def _suggest_longer_flags(self, error: Any) -> None:  # noqa: ANN401 (click's own)
+        """Click compares letters, and so misses --topic-partitions for --partitions."""
+        if hasattr(error, "possibilities") and error.option_name.startswith("--"):
+            flags = (flag for parameter in self.params for flag in parameter.opts)
+            longer = [flag for flag in flags if flag.endswith(error.option_name[1:])]
+            error.possibilities = list(dict.fromkeys([*longer, *(error.possibilities or ())]))
 
     def format_help(self, ctx: Any, formatter: Any) -> None:  # noqa: ANN401 (click's own)
         write_help(self, ctx, formatter, is_full=ctx.meta.get(HELP_ALL, False))

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import sys
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -35,6 +36,8 @@ _COUNT_LABELS = {"ok": "acknowledged", "info": "unknown", "fail": "failed", "pol
 _COUNTS_EVERY_S = 10.0
 _PIPE_WIDTH = 200
 _TIME_WIDTH = 9
+_MAX_STYLED_ROWS = 500
+"""Rich takes a minute for the plan of a week."""
 _STYLES = {"FORBIDDEN": "red", "INVALID": "red", "UNKNOWN": "yellow", "VALID": "green"}
 """A table cell takes the colour of the first of these words that it contains."""
 
@@ -156,6 +159,9 @@ def print_table(
     heads: Sequence[str], rows: Sequence[Sequence[str]], *, to_stdout: bool = False
 ) -> None:
     """Print a table, unwrapped unless on a terminal. Use `to_stdout` if it is the main output."""
+    if to_stdout and len(rows) > _MAX_STYLED_ROWS:
+        _print_plain([heads, *rows])
+        return
     table = Table(box=None, pad_edge=False, header_style="bold")
     for head in heads:
         table.add_column(_literal(head), no_wrap=not err.is_terminal)
@@ -167,6 +173,12 @@ def print_table(
         # The main output is never abbreviated, because users copy from it.
         width = LONGEST_TEXT if to_stdout else _PIPE_WIDTH
         Console(stderr=not to_stdout, highlight=False, width=width).print(table)
+
+
+def _print_plain(rows: Sequence[Sequence[str]]) -> None:
+    cells = [[visible(text, LONGEST_TEXT) for text in row] for row in rows]
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
+    sys.stdout.write("".join("  ".join(map(str.ljust, row, widths)) + "\n" for row in cells))
 
 
 def _coloured(text: str) -> Text:

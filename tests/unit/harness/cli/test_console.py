@@ -89,3 +89,20 @@ def test_help_groups_every_command_by_task():
         ("Explore the tool", ["list", "bench"]),
     ]
     assert {name for names in groups.values() for name in names} == set(get_command(app).commands)
+
+
+def test_a_long_table_has_the_columns_of_a_short_one(capsys):
+    def lines(count):
+        console.print_table(["", "fault"], [["17", "[red]kill"]] * count, to_stdout=True)
+        return capsys.readouterr().out.splitlines()
+
+    short, long = lines(2), lines(501)
+
+    assert (long[:3], len(long)) == (short, 502)
+
+
+def test_a_flag_that_lacks_its_first_word_is_suggested(invoke):
+    code, _, err = invoke("plan", "--partitions", "4")
+
+    assert code == 2
+    assert "--topic-partitions" in err
