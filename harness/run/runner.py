@@ -21,6 +21,7 @@ from harness.core.clients.library import ClientRuntime
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec, clean_command
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout, is_disk_full
+from harness.core.secrets.settings import reject_broker_secrets
 from harness.core.support.progress import Progress
 from harness.core.wait import StopOf, occurs, wait_until
 from harness.core.workload import ClientSpec
@@ -117,6 +118,7 @@ class Runner:
         """
         plan = self.run.plan_json(self.seed)
         reject_unknown_versions(self.run.cluster, self.run.client, say=self.progress.say)
+        reject_broker_secrets(self.run.cluster.config)
         getattr(self.run, "preflight", lambda _: None)(self.progress.say)
         if self.folder:
             run_dir = RunDir.create_at(self.store / self.folder)

@@ -4,10 +4,11 @@ Plugins and providers invent names for their secrets, so no list of those can be
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
+from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
-from harness.core.secrets.passwords import is_secret_name, without_passwords
+from harness.core.secrets.passwords import is_secret_name, password_spans, without_passwords
 
 HIDDEN = "{hidden}"
 
@@ -50,7 +51,18 @@ def is_harmless(key: str) -> bool:
 
     It may have a prefix, as in `a->b.consumer.isolation.level`, and be spelled as a variable.
     """
-    return bool(_HARMLESS.search(key.lower().replace("_", "."))) and not is_secret_name(key)
+    return bool(_HARMLESS.search(key.lower().replace("_", ".")))
+
+
+def reject_broker_secrets(config: Iterable[tuple[str, str]]) -> None:
+    """Raise UsageError for a secret in `--broker-config`, which must be stored to repeat a run."""
+    for key, value in config:
+        is_named = is_secret_name(key) or key.endswith(("jaas.config", "keystore.key"))
+        if password_spans(value) or (is_named and not is_harmless(key)):
+            raise UsageError(
+                f"The broker property {key} is a secret, which the run would store and could not "
+                "read back from a broker. Use --security, or a --compose file."
+            )
 
 
 def storable(settings: Mapping[str, str]) -> dict[str, str]:

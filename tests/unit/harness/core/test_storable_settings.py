@@ -1,7 +1,8 @@
 import pytest
 
+from harness.core.errors import UsageError
 from harness.core.secrets.masking import MASKS
-from harness.core.secrets.settings import HIDDEN, storable
+from harness.core.secrets.settings import HIDDEN, reject_broker_secrets, storable
 
 PLANTED = "planted-7f3a9c"
 SECRET_KEYS = [
@@ -46,3 +47,12 @@ def test_a_password_inside_a_harmless_value_is_hidden():
 def test_a_password_inside_a_harmless_value_is_not_logged():
     storable({"client.id": "https://me:only-here-41c7@store"})
     assert "only-here-41c7" not in MASKS.apply("client.id = https://me:only-here-41c7@store")
+
+
+@pytest.mark.parametrize("key", ["listener.name.a.plain.sasl.jaas.config", "ssl.key.password"])
+def test_a_secret_in_broker_config_is_refused_without_being_shown(key):
+    with pytest.raises(UsageError, match=f"{key} is a secret") as refusal:
+        reject_broker_secrets([(key, PLANTED)])
+
+    assert PLANTED not in str(refusal.value)
+    reject_broker_secrets([("ssl.client.auth", "required"), ("new.option", "x")])
