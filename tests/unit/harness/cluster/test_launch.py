@@ -157,7 +157,6 @@ def test_the_gc_logs_of_all_jvms_are_kept(tmp_path: Path) -> None:
     agent = Agent(
         {
             (1, "/run/kafka-chaos/exits"): exits(20, 80),
-            (1, f"{folder}/server.log"): b"server",
             (1, f"{folder}/gc.log"): b"third",
             (1, f"{folder}/gc-1.log"): b"first",
             (1, f"{folder}/gc-2.log"): b"second",
@@ -168,7 +167,7 @@ def test_the_gc_logs_of_all_jvms_are_kept(tmp_path: Path) -> None:
 
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {
         "replica-states.log": b"",
-        "server.log": b"server", "gc.log": b"third", "gc-1.log": b"first", "gc-2.log": b"second",
+        "gc.log": b"third", "gc-1.log": b"first", "gc-2.log": b"second",
     }  # fmt: skip
 
 

@@ -37,7 +37,7 @@ def test_a_client_is_made_once_a_version(made: list[str], tmp_path: Path) -> Non
     java_command("4.3.1", say=print)
 
     assert made == ["broker:3.9.1", "broker:4.3.1"]
-    assert first[0] == "java"
+    assert first[0] == str(java_client.find_java().program)
     assert f"{tmp_path}/cache/clients/java-3.9.1/libs/*" in first[-2]
 
 
