@@ -21,6 +21,7 @@ _MUST_AGREE = {
 }
 """With their defaults. The two connectors find each other's topics by them."""
 _ALIAS = re.compile(r"[\w.-]+")
+_CONVERTERS = "key.converter", "value.converter", "header.converter"
 _IDENTITY = "name", "connector.class"
 _EXACTLY_ONCE = "exactly.once.source.support"
 
@@ -85,6 +86,9 @@ def as_dedicated(cluster: ConnectCluster) -> MirrorFile:
     if any(each.kind == HEARTBEAT for each in own):
         notes[f"{HEARTBEAT}'s settings"] = "left out, because no heartbeat is checked"
     worker, remarks = _worker(cluster, copier)
+    for name in _overridden_converters(worker, copier, checkpointer):
+        del worker[name]
+        notes[f"{cluster.worker_place}{name}"] = "no effect, because the connectors have their own"
     source, target = _usable_aliases(*copier.aliases)
     flow = f"{source}->{target}"
     implied = {"clusters": f"{source}, {target}", f"{flow}.enabled": "true"}
@@ -96,7 +100,11 @@ def as_dedicated(cluster: ConnectCluster) -> MirrorFile:
     return MirrorFile(
         properties=implied | of_worker | {f"{flow}.{n}": text for n, text in settings.items()},
         labels=dict.fromkeys([*implied, *of_worker], "")
-        | {f"{target}.{name}": f"{cluster.worker_place}{name}" for name in cluster.worker or ()}
+        | {
+            f"{target}.{name}": f"{cluster.worker_place}{name}"
+            for name in cluster.worker or ()
+            if name in worker
+        }
         | {f"{flow}.{name}": label for name, label in labels.items()},
         notes={**cluster.notes, **notes},
         remarks=remarks,
@@ -158,6 +166,21 @@ def _worker(cluster: ConnectCluster, copier: Connector) -> tuple[dict[str, str],
     if copier.config.get("exactly.once.support", "").strip().lower() == "required":
         return {_EXACTLY_ONCE: "enabled"}, (f"{remark}, with {_EXACTLY_ONCE}=enabled.",)
     return {}, (f"{remark}, which has ByteArrayConverter and no exactly-once support.",)
+
+
+def _overridden_converters(
+    worker: Mapping[str, str], copier: Connector, checkpointer: Connector | None
+) -> list[str]:
+    """Raise UnusableFile if the worker's converter would still change the checkpoints."""
+    names = [name for name in _CONVERTERS if name in worker and name in copier.config]
+    for name in names:
+        is_used = checkpointer and name != "header.converter" and name not in checkpointer.config
+        if is_used and "ByteArray" not in worker[name]:
+            raise UnusableFile(
+                f"gives only its {SOURCE} a {name}, so that of the worker changes the checkpoints, "
+                f"and no client can read them. Give the {CHECKPOINT} the same {name}."
+            )
+    return names
 
 
 def _usable_aliases(source: str, target: str) -> tuple[str, str]:

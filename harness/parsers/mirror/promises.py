@@ -8,7 +8,8 @@ from harness.parsers.mirror.flow import Flow, items
 from harness.parsers.mirror.keys import declared_names
 from harness.parsers.mirror.model import MirrorFile, UnusableFile
 
-_ANY_NAME = "Any-name_0.9"
+_ANY_NAMES = ("Any-name_0.9", "orders", "X")
+"""An exclusion that matches all of these is taken to match every name."""
 
 
 def promised(spec: MirrorSpec, file: MirrorFile, flow: Flow) -> MirrorSpec:
@@ -60,9 +61,9 @@ def _selects_nothing(things: str, file: MirrorFile, flow: Flow) -> bool:
 
 
 def _covers(excluded: str, included: str) -> bool:
-    name = included if re.fullmatch(r"[\w.-]+", included) else _ANY_NAME
+    names = (included,) if re.fullmatch(r"[\w.-]+", included) else _ANY_NAMES
     try:
-        return excluded == included or bool(re.fullmatch(excluded, name))
+        return excluded == included or all(re.fullmatch(excluded, name) for name in names)
     except re.error:
         # Java has constructs that Python lacks.
         return False

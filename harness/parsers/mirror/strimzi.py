@@ -35,7 +35,12 @@ _PATTERNS = {
 }
 """A later one wins."""
 _DEPLOYMENT = "left out, because the run starts one process, of the release of --mirror-maker"
-_FIELD_NOTES = {"bootstrapServers": ADDRESSES, "tls": LOGINS, "authentication": LOGINS}
+_FIELD_NOTES = {
+    "bootstrapServers": ADDRESSES,
+    "tls": LOGINS,
+    "authentication": LOGINS,
+    **dict.fromkeys(("state", "pause"), "honoured: a connector that does not run is left out"),
+}
 
 
 def strimzi_cluster(documents: Sequence[object]) -> ConnectCluster | None:
@@ -53,7 +58,7 @@ def strimzi_cluster(documents: Sequence[object]) -> ConnectCluster | None:
     connectors = []
     for spec in specs:
         if kind := kind_of(str(spec.get("class"))):
-            connectors.append(_connector(kind, spec, f"{kind}'s ", {}))
+            connectors += [_connector(kind, spec, f"{kind}'s ", {})] * _runs(kind, spec)
             notes |= _unused(spec, f"{kind}'s ", "class", "config", "tasksMax", "autoRestart")
     return ConnectCluster(connectors=connectors, notes=notes) if connectors else None
 
@@ -117,8 +122,18 @@ def _connectors(spec: Node, mirror: Node) -> Iterator[Connector]:
         if mirror.get(field) is not None:
             shared[name] = field, str(mirror[field])
     for field, kind in _CONNECTORS.items():
-        if mirror.get(field) is not None:
+        if mirror.get(field) is not None and _runs(kind, _node(mirror[field])):
             yield _connector(kind, _node(mirror[field]), f"{field}.", shared)
+
+
+def _runs(kind: str, spec: Node) -> bool:
+    """`state` has replaced `pause`, and wins over it. Raises UnusableFile if nothing is copied."""
+    is_running = (
+        spec.get("state", "paused" if spec.get("pause") is True else "running") == "running"
+    )
+    if kind == SOURCE and not is_running:
+        raise UnusableFile(f"pauses or stops a {SOURCE}, which then copies nothing. Let it run.")
+    return is_running
 
 
 def _connector(

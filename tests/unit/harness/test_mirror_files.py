@@ -417,3 +417,41 @@ def test_what_cannot_start_or_be_checked_is_refused(read, text, message):
 def test_what_the_release_lacks_is_refused(read, text, release, message):
     with pytest.raises(UsageError, match=message):
         read(text, release)
+
+
+def test_an_exclusion_of_dotted_names_leaves_the_others(read):
+    exclusions = (f"{things}.exclude = .*\\\\..*, __.*" for things in ("topics", "groups"))
+
+    assert read(FLOW + "\n".join(["groups = billing-.*", *exclusions])).writes_checkpoints
+
+
+def resource(source, checkpoints, worker=()):
+    mirror = {
+        "source": {"alias": "a"},
+        "sourceConnector": source,
+        "checkpointConnector": checkpoints,
+    }
+    spec = {"target": {"alias": "b", "config": dict(worker)}, "mirrors": [mirror]}
+    return yaml.safe_dump(
+        {"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaMirrorMaker2", "spec": spec}
+    )
+
+
+@pytest.mark.parametrize("off", [{"state": "stopped"}, {"state": "paused"}, {"pause": True}])
+def test_a_connector_that_strimzi_does_not_run_promises_nothing(read, off):
+    assert read(resource({}, {"state": "running", "pause": True})).writes_checkpoints
+    assert not read(resource({}, off)).writes_checkpoints
+    with pytest.raises(UsageError, match="copies nothing"):
+        read(resource(off, {}))
+
+
+def test_the_converter_of_a_worker_counts_only_for_a_connector_without_its_own(read):
+    worker = {"value.converter": "org.apache.kafka.connect.json.JsonConverter"}
+    own = {"config": {"value.converter": "org.apache.kafka.connect.converters.ByteArrayConverter"}}
+
+    spec = read(resource(own, own, worker))
+
+    assert "Json" not in str(of_run(spec))
+    assert key_notes(spec, 3)["b.config.value.converter"].startswith("no effect")
+    with pytest.raises(UsageError, match="changes the checkpoints"):
+        read(resource(own, {}, worker))
