@@ -24,12 +24,13 @@ from harness.configuration.gaps import gap_lines, known_gaps, untried_cases
 from harness.configuration.setting_text import read_flags
 from harness.configuration.stated_contract import source_lines
 from harness.configuration.versions import reject_misspelt_versions
-from harness.core.app.formats import AppFormats
+from harness.core.app.formats import AppFormats, AppSetup
 from harness.core.app.model import FEED, INPUT_HEADER, AppSpec
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.scenario import Scenario
 from harness.core.secrets.commands import placeholders_in
+from harness.core.secrets.settings import reject_broker_secrets
 from harness.core.support.grouping import by_key
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.run_dir import canonical_json
@@ -104,6 +105,7 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bo
         changes = planned_changes(file)
         document["compose"] = _compose_json(file, changes)
         _print_compose(file, changes)
+    reject_broker_secrets(spec.config)
     console.say(f"Contract: {scenario.contract}")
     for line in source_lines(scenario):
         console.say(f"- {line}")
@@ -113,6 +115,9 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bo
         for warning in template_warnings(setup.formats):
             console.say(warning)
     if app := workload_hooks(scenario.workload).application:
+        from harness.run.app.guarding import announce_unguarded
+
+        announce_unguarded(app, setup or AppSetup(), spec, console.say)
         formats = setup.formats if setup else AppFormats()
         document |= _print_expected(app, formats, is_stored=is_stored)
         document["untried_cases"] = _print_untried(scenario, app)

@@ -19,6 +19,7 @@ from harness.processes.launchers import privileged_in
 
 Stream = int | IO[bytes] | None
 
+_NO_DAEMON = "-Dorg.gradle.daemon=false"
 _KILL_S = 10.0
 _ROOT = Path(__file__).resolve().parents[2]
 
@@ -47,11 +48,14 @@ class ShellCommand:
         watched, held = os.pipe()
         self._held = os.fdopen(held, "wb")
         arguments = [str(watched), command, os.path.abspath(cwd or "."), guard, name]
+        # Buffered lines would be late, or lost when the program is killed.
+        environment = {"PYTHONUNBUFFERED": "1", **users_environment(), **variables}
+        # In a daemon of Gradle, the program would be out of reach of the guard and of faults.
+        environment["GRADLE_OPTS"] = f"{environment.get('GRADLE_OPTS', '')} {_NO_DAEMON}".strip()
         try:
             self.process = subprocess.Popen(  # noqa: S603 (the user's command)
                 [sys.executable, "-m", supervisor.__name__, *arguments],
-                # Buffered lines would be late, or lost when the program is killed.
-                env={"PYTHONUNBUFFERED": "1", **users_environment(), **variables},
+                env=environment,
                 cwd=_ROOT,
                 stdin=stdin,
                 stdout=stdout,

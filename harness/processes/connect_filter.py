@@ -17,7 +17,7 @@ import sys
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Literal, NamedTuple, TypeVar
 
 _Started = TypeVar("_Started")
@@ -27,12 +27,14 @@ _Started = TypeVar("_Started")
 class Peer:
     """Where a process connects to. `address` is an IP address or a path.
 
-    The kind is "unknown" if the memory of the process may not be read.
+    The kind is "unknown" if the memory of the process may not be read. `thread` is the id of
+    the one that connects.
     """
 
     kind: Literal["tcp", "unix", "unknown"]
     address: str = ""
     port: int = 0
+    thread: int = field(default=0, compare=False)
 
 
 Decide = Callable[[Peer], int]
@@ -169,6 +171,7 @@ def _serve(listener: int, decide: Decide) -> None:
             continue
         if not _is_waiting(listener, identity):
             continue
+        peer = replace(peer, thread=thread)
         # A slow decision must not delay the other connections.
         deciding = [each for each in deciding if each.is_alive()]
         deciding += [

@@ -5,7 +5,8 @@ import re
 import shlex
 import shutil
 import stat
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import pairwise
 from pathlib import PurePath
 
@@ -14,15 +15,19 @@ _VERBS = {
     **dict.fromkeys(
         ("docker", "docker-compose", "podman", "podman-compose", "nerdctl"), _CONTAINER_VERBS
     ),
-    "kubectl": _CONTAINER_VERBS | {"apply"},
+    **dict.fromkeys(("kubectl", "oc"), _CONTAINER_VERBS | {"apply", "rsh"}),
     "systemctl": frozenset({"start", "restart"}),
     "supervisorctl": frozenset({"start", "restart"}),
 }
 _WRAPPER = re.compile(r"sudo|doas|exec|env|nice|nohup|time|timeout|stdbuf|command|[\d.]+[smh]?")
 _SETTING = re.compile(r"-.*|\w+=.*", re.DOTALL)
 _SHELLS = ("sh", "bash", "dash", "zsh")
-_REMOTE = ("ssh", "systemd-run")
-"""They run their arguments elsewhere, without a verb."""
+_ELSEWHERE = frozenset({"ssh", "systemd-run", "mvnd", "sbtn", "pm2", "tmux", "screen"})
+"""They have another machine or a daemon run their arguments, without a verb."""
+_HARMLESS_VERBS = ("logs", "wait")
+_COMMENT = re.compile(r"(?m)^\s*#.*$")
+_OPERATOR = re.compile(r"[;&|()]+")
+_SUBSTITUTION = re.compile(r"(?:\$\(|`)(.*)", re.DOTALL)
 _BEFORE_PROGRAM = re.compile(r"!|\{|if|then|else|while|until|do|xargs")
 
 
@@ -31,7 +36,7 @@ def launcher_in(command: str) -> str | None:
 
     An earlier command of a list may start a database, so only the last one counts.
     """
-    *_, last = [], *_parts(command, separators=(";", "&&", "&"))
+    *_, last = [], *_parts(command, lambda word: word in (";", "&&", "&"))
     call = _call_in(last)
     if script := _script_of(call):
         return launcher_in(script)
@@ -39,13 +44,20 @@ def launcher_in(command: str) -> str | None:
 
 
 def launchers_in(command: str) -> list[str]:
-    """Return all launchers of a command, and the programs that reach another machine."""
-    calls = (_call_in(words) for words in _simple_commands(command))
-    names = (
-        PurePath(call[0]).name if PurePath(call[0]).name in _REMOTE else _launcher_of(call)
-        for call in filter(None, calls)
-    )
-    return list(dict.fromkeys(filter(None, names)))
+    """Return each part of a command that has something else start a process.
+
+    Any word may begin one, because wrappers such as `uv run` and `sshpass` are countless.
+    """
+    calls = (words[index:] for words in _simple_commands(command) for index in range(len(words)))
+    return list(dict.fromkeys(filter(None, map(remote_start_of, calls))))
+
+
+def remote_start_of(call: list[str]) -> str | None:
+    """Return the name of a call, such as "ssh", if it has something else start a process."""
+    if len(call) > 1 and PurePath(call[0]).name in _ELSEWHERE:
+        return PurePath(call[0]).name
+    launcher = _launcher_of(call)
+    return None if launcher and launcher.endswith(_HARMLESS_VERBS) else launcher
 
 
 def privileged_in(command: str) -> str | None:
@@ -62,29 +74,30 @@ def privileged_in(command: str) -> str | None:
     return None
 
 
-def _parts(command: str, separators: tuple[str, ...]) -> list[list[str]]:
-    """Return the words between the separators; nothing if the command has an open quote."""
-    lines = command.replace("\\\n", " ").strip().rstrip(";&").replace("\n", " ; ")
-    lexer = shlex.shlex(lines, posix=True, punctuation_chars=True)
+def _parts(command: str, is_separator: Callable[[str], object]) -> list[list[str]]:
+    """Return the words between the separators, up to any quote that stays open."""
+    lines = _COMMENT.sub("", command).replace("\\\n", " ").strip().rstrip(";&")
+    lexer = shlex.shlex(lines.replace("\n", "\n ; "), posix=True, punctuation_chars=True)
     lexer.whitespace_split = True
     parts: list[list[str]] = [[]]
-    try:
+    # The text of a here-document may have one.
+    with suppress(ValueError):
         for word in lexer:
-            if word in separators:
+            if is_separator(word):
                 parts.append([])
             else:
                 parts[-1].append(word)
-    except ValueError:
-        return []
     return parts
 
 
 def _simple_commands(command: str) -> Iterator[list[str]]:
-    """Yield the words of each simple command, including those in the script of a shell."""
-    for words in _parts(command, separators=(";", "&&", "&", "|", "||", "(", ")")):
+    """Yield the words of each simple command, including those in scripts and substitutions."""
+    for words in _parts(command, _OPERATOR.fullmatch):
         yield words
-        if script := _script_of(_call_in(words)):
-            yield from _simple_commands(script)
+        scripts = [_script_of(words[index:]) for index in range(len(words))]
+        scripts += [match[1] for match in map(_SUBSTITUTION.search, words) if match]
+        for script in filter(None, scripts):
+            yield from _simple_commands(script.replace("`", ";"))
 
 
 def _call_in(words: list[str]) -> list[str]:

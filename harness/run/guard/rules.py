@@ -4,11 +4,15 @@ import errno
 import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
+
+import psutil
 
 from harness.core.cluster import Address
 from harness.core.errors import UsageError
 from harness.processes.connect_filter import Peer
+from harness.processes.launchers import remote_start_of
 from harness.run.guard.addresses import normal, resolved
 from harness.run.guard.kafka_probe import Server, identify
 
@@ -61,6 +65,8 @@ class ConnectionRules:
         elif _is_engine(peer):
             self.unguarded(name, "it uses a container engine")
         elif peer.kind == "tcp":
+            if launcher := _launcher_at(peer.thread):
+                self.unguarded(name, f"`{launcher}` starts a process outside the run")
             return self._decide_tcp(name, peer)
         return 0
 
@@ -97,6 +103,13 @@ class ConnectionRules:
             f"{name} tried to connect to {what} at {shown}. The connection was refused, so nothing "
             f"was sent, and the run was stopped. {advice}"
         )
+
+
+def _launcher_at(thread: int) -> str | None:
+    """A script may call what the text of its command does not show."""
+    with suppress(psutil.Error):
+        return remote_start_of(psutil.Process(thread).cmdline())
+    return None
 
 
 def _is_engine(peer: Peer) -> bool:

@@ -300,6 +300,11 @@ def announced(cluster, **settings):
         {"app_dump": "docker exec db psql | sort"},
         {"app_setup": "cd db && (kubectl exec db -- migrate)"},
         {"app_feed": "sh -c 'ssh staging ./feed'"},
+        {"app_setup": "set -e\n# don't ask\ncd db # first\nkubectl exec db -- migrate"},
+        {"app_setup": "(cd db && make); sshpass -e ssh staging ./seed"},
+        {"app_setup": "cat <<EOF | uv run oc exec -i db -- ./seed\nit's\nEOF"},
+        {"app_dump": 'echo "$(kubectl exec db -- ./dump)"'},
+        {"app": "mvnd exec:java"},
         {"app": "docker compose up -d db && ./worker"},
     ],
 )
@@ -312,6 +317,7 @@ def test_a_launcher_is_announced_and_needs_consent_on_the_users_cluster(settings
 
 def test_ordinary_commands_and_the_runs_own_services_need_no_notice():
     assert announced(USERS, app_dump="psql -c 'select docker run' ssh") == []
+    assert announced(USERS, app_setup="kubectl wait --for=condition=ready pod/db && psql") == []
     assert announced(ClusterSpec(compose="c.yaml"), app_dump="docker compose exec -T db x") == []
 
 
@@ -342,3 +348,29 @@ def test_a_machine_like_macos_says_that_it_has_no_filter():
     printed = subprocess.check_output([sys.executable, "-c", source], env={"PYTHONPATH": path})
 
     assert printed.startswith(b"that needs Linux")
+
+
+def test_a_script_that_calls_ssh_needs_consent(guarded, serve, tmp_path):
+    notices = []
+    run = guarded(unguarded=lambda *notice: notices.append(notice))
+    call = f"exec -a ssh bash -c 'echo >/dev/tcp/127.0.0.1/{serve(Web)[1]}; true'"
+    (tmp_path / "seed").write_text(call)
+
+    run.output(f"bash {tmp_path}/seed")
+
+    assert notices == [("It", "`ssh` starts a process outside the run")]
+
+
+def test_gradle_uses_no_daemon_and_keeps_the_users_options(guarded, monkeypatch):
+    monkeypatch.setenv("GRADLE_OPTS", "-Xmx1g")
+
+    assert guarded().output("echo $GRADLE_OPTS") == "-Xmx1g -Dorg.gradle.daemon=false"
+
+
+@pytest.mark.parametrize(("consent", "code"), [((), 2), (("--app-unguarded",), 0)])
+def test_validate_asks_for_the_same_consent_as_a_run(invoke, consent, code):
+    flags = ("--bootstrap", "127.0.0.1:1", "--app", "x", "--app-input", "a", "--app-output", "b")
+
+    result, _, error = invoke("validate", *flags, "--app-setup", "ssh db ./seed", *consent)
+
+    assert (result, "--app-setup is not guarded" in error) == (code, True)
