@@ -128,9 +128,8 @@ def _connectors(spec: Node, mirror: Node) -> Iterator[Connector]:
 
 def _runs(kind: str, spec: Node) -> bool:
     """`state` has replaced `pause`, and wins over it. Raises UnusableFile if nothing is copied."""
-    is_running = (
-        spec.get("state", "paused" if spec.get("pause") is True else "running") == "running"
-    )
+    state = str(spec.get("state", "paused" if spec.get("pause") is True else "running"))
+    is_running = state == "running"
     if kind == SOURCE and not is_running:
         raise UnusableFile(f"pauses or stops a {SOURCE}, which then copies nothing. Let it run.")
     return is_running
