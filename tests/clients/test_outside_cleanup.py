@@ -67,7 +67,7 @@ def contents(service):
     return set(service.topics), set(service.offsets)
 
 
-@pytest.mark.parametrize("process", [ENDED, ELSEWHERE])
+@pytest.mark.parametrize("process", [ENDED, ELSEWHERE], ids=["here", "elsewhere"])
 @pytest.mark.parametrize("is_prefixed", [True, False])
 def test_an_ended_run_is_removed(service, run, said, process, is_prefixed, monkeypatch):
     monkeypatch.setattr(outside_cleanup, "_SILENCE_S", 0.2)
@@ -80,7 +80,7 @@ def test_an_ended_run_is_removed(service, run, said, process, is_prefixed, monke
     assert said[-1].endswith("they stay: kafka-chaos-0123abcd-orders, kafka-chaos-mine.")
 
 
-@pytest.mark.parametrize("process", [owner(), ELSEWHERE])
+@pytest.mark.parametrize("process", [owner(), ELSEWHERE], ids=["here", "elsewhere"])
 def test_live_runs_stay_while_an_ended_one_is_removed(service, run, said, process):
     run(process, is_alive=True)
     run(process, is_prefixed=False, is_alive=True)
