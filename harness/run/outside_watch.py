@@ -8,7 +8,7 @@ import time
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.outside_cluster import JudgedCluster, PrefixedCluster
 from harness.core.errors import ClusterBroken
-from harness.core.fault import FAULTS, describe
+from harness.core.fault import FAULTS, Fault, fault_traits
 from harness.core.schedule import CHECKLIST_S, Checklist
 from harness.run.context import Run, RunContext
 from harness.run.nemesis import plan
@@ -33,9 +33,15 @@ def outside_watcher(run: Run, context: RunContext) -> Watcher | None:
     if cluster.retention_s < _OVERRUN_S + (0 if is_open else scenario.duration_s):
         raise _too_short(cluster)
     faults = (step.fault for step in plan(scenario, context.seed))
-    has_own = any(describe(f)["name"] == "own_command" or not FAULTS.is_built_in(f) for f in faults)
-    watch = _OutsideWatch(context, may_be_down=has_own)
+    watch = _OutsideWatch(context, may_be_down=any(map(_may_stop_brokers, faults)))
     return Watcher("watch of the cluster", watch.poll, every_s=_EVERY_S)
+
+
+def _may_stop_brokers(fault: Fault) -> bool:
+    """A fault that needs a container is only imitated here. A custom one may do anything."""
+    traits = fault_traits(fault)
+    is_real = (traits.stops_process or traits.cuts_links) and not traits.needs_container
+    return is_real or not FAULTS.is_built_in(fault)
 
 
 def _too_short(cluster: KafkaCluster) -> ClusterBroken:
