@@ -47,10 +47,21 @@ class MockService:
     """
 
     versions = {  # noqa: RUF012 (subclasses replace it)
-        "ApiVersions": 4, "Metadata": 12, "CreateTopics": 4, "DeleteTopics": 3, "Heartbeat": 1,
-        "DescribeConfigs": 2, "DescribeCluster": 0, "FindCoordinator": 2, "OffsetCommit": 2,
-        "OffsetFetch": 3, "ListGroups": 2, "DescribeGroups": 3, "DeleteGroups": 1, "EndTxn": 1,
-    }  # fmt: skip
+        "ApiVersions": 4,
+        "Metadata": 12,
+        "CreateTopics": 4,
+        "DeleteTopics": 3,
+        "Heartbeat": 1,
+        "DescribeConfigs": 2,
+        "DescribeCluster": 0,
+        "FindCoordinator": 2,
+        "OffsetCommit": 2,
+        "OffsetFetch": 3,
+        "ListGroups": 2,
+        "DescribeGroups": 3,
+        "DeleteGroups": 1,
+        "EndTxn": 1,
+    }
 
     def __init__(self):
         self.topics, self.offsets, self.requests, self.connections = {}, {}, [], []

@@ -84,10 +84,22 @@ def test_a_diamond_is_valid_unless_a_branch_loses_inputs(tmp_path, right, ends):
     }
 
     done = execute(
-        *CLI, "run", "--stages", json.dumps(stages), "--app-instances", "1", "--rate", "50",
-        "--app-stage", "right", "--app-cases", "kill-before-produce,kill-after-produce",
-        *ONE_BROKER.split(), "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--stages",
+        json.dumps(stages),
+        "--app-instances",
+        "1",
+        "--rate",
+        "50",
+        "--app-stage",
+        "right",
+        "--app-cases",
+        "kill-before-produce,kill-after-produce",
+        *ONE_BROKER.split(),
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, *["app-missing"] * bool(right))
     assert blamed(report) == ({"right"} if right else set())
