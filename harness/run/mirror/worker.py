@@ -5,7 +5,6 @@ import shlex
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Literal, cast
 
 import javaproperties
@@ -15,6 +14,7 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.mirror import MirrorSpec, Side
 from harness.core.secrets.settings import storable
 from harness.core.support.progress import Say
+from harness.host.temporary import owned_folder
 from harness.journals.app import AppEvent
 from harness.journals.mirror import MirrorEvent
 from harness.parsers.mirror.config import read_config
@@ -45,8 +45,7 @@ class Worker:
     ) -> None:
         self._spec, self._clusters, self._say = spec, clusters, say
         self._stored, self.log = folder / _PROPERTIES, log_file(folder, 0)
-        private = scope.enter_context(TemporaryDirectory(prefix="kafka-chaos-mirror-"))
-        self._file = Path(private, _PROPERTIES)
+        self._file = scope.enter_context(owned_folder("mirror")) / _PROPERTIES
         self._entrances = {}
         for side, cluster in clusters.items():
             addresses = {
