@@ -187,7 +187,7 @@ class LikeRedpanda(MockService):
 class LikeEventHubs(MockService):
     """It limits the retention, and has no transactions, DeleteGroups or validate_only."""
 
-    versions = {  # noqa: RUF012
+    versions = {  # noqa: RUF012 (never changed)
         api: version
         for api, version in MockService.versions.items()
         if api not in ("EndTxn", "DeleteGroups")
@@ -207,7 +207,7 @@ class LikeEventHubs(MockService):
 class LikeFreeTier(MockService):
     """It permits two partitions, and replaces the retention without an error."""
 
-    imposed = {"retention.ms": "259200000"}  # noqa: RUF012
+    imposed = {"retention.ms": "259200000"}  # noqa: RUF012 (never changed)
 
     def refusal(self, topic, config):
         return POLICY * (topic["NumPartitions"] > 2)

@@ -95,10 +95,12 @@ class ConnectionRules:
         elif self.registry and address in resolved([self.registry]):
             what = "the schema registry itself"
             advice = advice.replace("KAFKA_BOOTSTRAP_SERVERS", "SCHEMA_REGISTRY_URL")
-        elif self.is_own_server(address) or not (
-            what := _SERVERS.get(identify((peer.address, peer.port)), "")
-        ):
-            return
+        else:
+            is_own = self.is_own_server(address)
+            server = Server.OTHER if is_own else identify((peer.address, peer.port))
+            if server is Server.OTHER:
+                return
+            what = _SERVERS[server]
         raise UsageError(
             f"{name} tried to connect to {what} at {shown}. The connection was refused, so nothing "
             f"was sent, and the run was stopped. {advice}"

@@ -140,7 +140,7 @@ def test_this_machine_has_the_filter():
     assert why_no_guard() == ""
 
 
-@pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "0.0.0.0", "::ffff:127.0.0.1"])  # noqa: S104
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost", "0.0.0.0", "::ffff:127.0.0.1"])  # noqa: S104 (nothing is bound)
 def test_a_real_broker_gets_no_connection_under_any_of_its_names(guarded, listener, host):
     port = listener.getsockname()[1]
     run = guarded(real_brokers=lambda: [("localhost", port)])
