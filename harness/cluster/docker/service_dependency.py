@@ -112,12 +112,8 @@ class ServiceDependency:
         return of_instances or [each["Gateway"] for each in networks if each["Gateway"]]
 
     def _sockets(self, network: NodeContainer) -> Iterator[tuple[Address, Address]]:
-        return _sockets_of(network, self._agent)
-
-
-def _sockets_of(network: NodeContainer, agent: Agent) -> Iterator[tuple[Address, Address]]:
-    for table in _TABLES:
-        yield from sockets_in(agent.read(network.pid, f"/proc/1/net/{table}"))
+        for table in _TABLES:
+            yield from sockets_in(self._agent.read(network.pid, f"/proc/1/net/{table}"))
 
 
 def sockets_in(table: bytes) -> Iterator[tuple[Address, Address]]:
