@@ -133,11 +133,11 @@ lint: $(INSTALLED)
 
 # The generated pages. Tests check that they are up to date.
 pages: $(INSTALLED)
-	@$(BIN)/python -m harness.configuration.fault_reference docs/reference/faults.md
-	@$(BIN)/python -m harness.configuration.fault_reference docs/reference/failpoints.md
+	@$(BIN)/python -m kafka_chaos.configuration.fault_reference docs/reference/faults.md
+	@$(BIN)/python -m kafka_chaos.configuration.fault_reference docs/reference/failpoints.md
 	@$(BIN)/python -m verifiers.checks.contracts docs/reference/contracts.md
 	@$(BIN)/python -m verifiers.checks.frame_reference docs/reference/frames.md
-	@$(BIN)/python -m harness.cli.settings_reference docs
+	@$(BIN)/python -m kafka_chaos.cli.settings_reference docs
 
 # The manual as a site with search, in build/site. It needs no network to be read.
 docs: $(INSTALLED)

@@ -14,7 +14,8 @@ Start a cluster and inject faults, or run and verify whole scenarios::
 
 The decorators `fault`, `target`, `workload`, `scenario`, `checker` and `claim` register custom
 extensions. Names are imported on first use, so a fault needs only the standard library while
-`checker` needs Spark. The packages `harness`, `faults`, `workloads` and `verifiers` are private.
+`checker` needs Spark. The subpackages are private, as are `harness`, `faults`, `workloads` and
+`verifiers`.
 """
 
 import functools

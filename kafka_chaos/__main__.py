@@ -20,7 +20,7 @@ def main() -> NoReturn:
             sys.stdout.write(json.dumps({**document, "verdict": None}) + "\n")
         sys.exit(2)
     try:
-        from harness.cli.main import main as run_command
+        from kafka_chaos.cli.main import main as run_command
 
         run_command()
     except KeyboardInterrupt:

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
-    from harness.campaigns.shared.single_run import RunResult
-    from harness.campaigns.shared.warm_runs import WarmRuns
     from harness.cluster.docker.docker_cluster import DockerCluster
     from harness.cluster.pool import ClusterPool
     from harness.core.deployment.spec import ClusterSpec
     from harness.journals.claim import ClaimResult
+    from kafka_chaos.campaigns.shared.single_run import RunResult
+    from kafka_chaos.campaigns.shared.warm_runs import WarmRuns
     from kafka_chaos.clusters import Chaos
     from kafka_chaos.shared_clusters import BackgroundRun, Clusters
 
@@ -350,9 +350,9 @@ def _scope(request: pytest.FixtureRequest) -> str:
 
 
 def _spec(request: pytest.FixtureRequest) -> ClusterSpec:
-    from harness.configuration.field_values import field_values
     from harness.core.deployment.spec import ClusterSpec
     from harness.core.errors import UsageError
+    from kafka_chaos.configuration.field_values import field_values
 
     marker = request.node.get_closest_marker("chaos")
     values: dict[str, Any] = dict(marker.kwargs) if marker else {}
@@ -382,7 +382,7 @@ def chaos(request: pytest.FixtureRequest, kafka_cluster: DockerCluster) -> Chaos
 
 @pytest.fixture(scope="session")
 def _warm_runs() -> Iterator[WarmRuns]:
-    from harness.campaigns.shared.warm_runs import WarmRuns
+    from kafka_chaos.campaigns.shared.warm_runs import WarmRuns
 
     runs = WarmRuns()
     yield runs
@@ -437,15 +437,15 @@ def run_claim(
 
     Consecutive claims that need the same cluster share it.
     """
-    from harness.campaigns.shared.claim_result import claim_result
-    from harness.campaigns.shared.single_run import run_and_verify
     from harness.core.builds.patch import read_patch
     from harness.core.support.progress import Progress
     from harness.core.version import DEFAULT_KAFKA
-    from harness.lab.claim import find_claim
-    from harness.lab.claim_run import ClaimRun
-    from harness.lab.variation import Variation
     from harness.run.runner import Runner
+    from kafka_chaos.campaigns.shared.claim_result import claim_result
+    from kafka_chaos.campaigns.shared.single_run import run_and_verify
+    from kafka_chaos.lab.claim import find_claim
+    from kafka_chaos.lab.claim_run import ClaimRun
+    from kafka_chaos.lab.variation import Variation
 
     config = request.config
 

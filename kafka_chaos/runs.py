@@ -7,13 +7,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
-from harness.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
-from harness.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
-from harness.configuration.configure import configure
-from harness.configuration.gaps import gap_lines
-from harness.configuration.setting_fields import read_fields
-from harness.configuration.skip import skipped_names
-from harness.configuration.stated_contract import source_lines
 from harness.core.app.queries import Queries, reject_queries
 from harness.core.contract import Contract
 from harness.core.errors import UsageError
@@ -22,6 +15,13 @@ from harness.core.support.progress import Progress, Say
 from harness.history.op_history import producers_in
 from harness.run.kinds import run_of
 from harness.run.runner import KeepCluster, Runner
+from kafka_chaos.campaigns.shared.single_run import RunResult, run_and_verify, verify_and_report
+from kafka_chaos.campaigns.shared.stored_runs import history_or_run, kind_of, open_run, tool_logs
+from kafka_chaos.configuration.configure import configure
+from kafka_chaos.configuration.gaps import gap_lines
+from kafka_chaos.configuration.setting_fields import read_fields
+from kafka_chaos.configuration.skip import skipped_names
+from kafka_chaos.configuration.stated_contract import source_lines
 from kafka_chaos.recorded_contract import effective_contract, without_unearned_valid
 from kafka_chaos.records import Read, RecordHistory, Sent
 

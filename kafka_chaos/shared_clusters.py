@@ -5,9 +5,6 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from harness.cluster.docker.docker_cluster import PROBE_TOPIC, DockerCluster
-from harness.configuration.configure import configure
-from harness.configuration.descriptions import split_calls
-from harness.configuration.setting_fields import read_fields
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import KafkaChaosError
 from harness.core.scenario import Scenario
@@ -16,6 +13,9 @@ from harness.run.context import RunContext
 from harness.run.runner import KeepCluster, Runner
 from harness.run.up_run import OpenRun
 from kafka_chaos.clusters import launch
+from kafka_chaos.configuration.configure import configure
+from kafka_chaos.configuration.descriptions import split_calls
+from kafka_chaos.configuration.setting_fields import read_fields
 
 _RECOVERY_S = 120.0
 _TARGETS = ("random", "controller")

@@ -2,10 +2,10 @@
 
 import json
 
-from harness.configuration.configure import configure
-from harness.configuration.setting_fields import read_document, read_fields
-from harness.configuration.setting_text import read_flags
 from harness.core.settings.record import settings_of
+from kafka_chaos.configuration.configure import configure
+from kafka_chaos.configuration.setting_fields import read_document, read_fields
+from kafka_chaos.configuration.setting_text import read_flags
 
 
 def scenario_of(flags, topic=None):

@@ -228,5 +228,5 @@ class Scenario:
         return tuple(self.workload.moves(random, self.duration_s))
 
 
-SCENARIOS: Registry[Callable[[], Scenario]] = Registry("scenario", "harness.scenarios")
+SCENARIOS: Registry[Callable[[], Scenario]] = Registry("scenario", "kafka_chaos.scenarios")
 scenario = SCENARIOS.register

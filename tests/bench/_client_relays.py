@@ -8,13 +8,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.cli.console import say
 from harness.core.errors import UsageError
 from harness.host.cache import cache_folder
 from harness.provision.adapter_builds import Step
 from harness.provision.build_lock import build_lock
 from harness.provision.java_client import java_command
 from harness.provision.programs import run_logged
+from kafka_chaos.cli.console import say
 from tests.bench._client_bugs import ClientBug
 
 _SOURCES = Path(__file__).with_name("programs") / "relays"

@@ -14,7 +14,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, get_args
 
-from harness.cli.console import say
 from harness.core.clients.library import ClientLibrary
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, HealFailed, UsageError
@@ -22,6 +21,7 @@ from harness.core.verdict import Verdict
 from harness.journals.run_dir import Journal, read_lines
 from harness.provision.client_packages import ensure_client
 from harness.provision.images import ensure_broker_image
+from kafka_chaos.cli.console import say
 from tests.bench._bugs import Side
 from tests.bench._client_bugs import CLIENT_BUGS, ClientBug
 from tests.bench._client_relays import ensure_relay

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from harness.cli.console import say
+from kafka_chaos.cli.console import say
 from tests.bench._power_figures import Contribution, Figures, Trial
 from verifiers.report.units import counted
 

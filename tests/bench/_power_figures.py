@@ -8,8 +8,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from harness.configuration.field_values import read_dataclass
 from harness.journals.run_dir import SCHEMA, read_lines
+from kafka_chaos.configuration.field_values import read_dataclass
 from tests.bench._bugs import Bug, Side
 from tests.bench._goals import Goal
 

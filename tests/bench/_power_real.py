@@ -11,13 +11,13 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Literal
 
-from harness.campaigns.shared.coverage import methods_by_build
-from harness.cli.console import say
 from harness.core.builds.upgrade_paths import previous_release
 from harness.core.deployment.spec import ClusterSpec
 from harness.journals.run_dir import Journal, read_lines
 from harness.provision.derived_images import ensure_cluster_image
 from harness.provision.jacoco import Method
+from kafka_chaos.campaigns.shared.coverage import methods_by_build
+from kafka_chaos.cli.console import say
 from tests.bench._bugs import counted
 from tests.bench._goals import Goal
 from tests.bench._power_trial import commit, document_of, remove_runs

@@ -17,8 +17,6 @@ from json import JSONDecodeError, loads
 from pathlib import Path
 from typing import Any
 
-from harness.cli.console import say
-from harness.cli.process import INTERRUPTED
 from harness.core.clients.library import ClientLibrary
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import (
@@ -36,6 +34,8 @@ from harness.journals.run_dir import canonical_json, write_atomically
 from harness.provision.client_packages import ensure_client
 from harness.provision.derived_images import ensure_cluster_image
 from harness.provision.images import ensure_agent_image, ensure_broker_image
+from kafka_chaos.cli.console import say
+from kafka_chaos.cli.process import INTERRUPTED
 from tests.bench._bugs import Bug, Side, counted
 from tests.bench._power_figures import Trial, is_same
 from tests.bench._power_replay import new_anomalies, write_unpatched_settings

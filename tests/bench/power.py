@@ -32,13 +32,13 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, get_args
 
-from harness.cli.console import say
-from harness.cli.process import INTERRUPTED, stoppable
 from harness.core.errors import (
     UsageError,
 )
 from harness.journals.run_dir import SCHEMA, Journal, canonical_json, write_atomically
 from harness.parsers.duration import parse_duration_s
+from kafka_chaos.cli.console import say
+from kafka_chaos.cli.process import INTERRUPTED, stoppable
 from tests.bench._bugs import BUGS, SET_NAMES, Bug, BugSet
 from tests.bench._client_bugs import CLIENT_BUGS, chosen_client_bugs
 from tests.bench._goals import Goal, exit_code

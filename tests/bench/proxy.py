@@ -14,10 +14,10 @@ from statistics import median
 
 from confluent_kafka import Producer
 
-from harness.cli.console import say
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
+from kafka_chaos.cli.console import say
 from tests.bench._goals import against_record, exit_code
 
 TOPIC = "proxy-bench"

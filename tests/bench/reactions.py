@@ -18,8 +18,6 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from harness.cli.console import say
-from harness.configuration.descriptions import parse_event
 from harness.core.errors import UsageError
 from harness.core.support.progress import Progress
 from harness.core.version import DEFAULT_KAFKA
@@ -27,6 +25,8 @@ from harness.core.view import PartitionState, View
 from harness.journals.run_dir import RunDir
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.cli.console import say
+from kafka_chaos.configuration.descriptions import parse_event
 from tests.bench._goals import Goal, exit_code
 from tests.scenarios import scenario_of
 from verifiers.facts.timeline import partition_states

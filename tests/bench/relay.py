@@ -15,7 +15,6 @@ from contextlib import closing
 from pathlib import Path
 from statistics import median
 
-from harness.cli.console import say
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.provision.agent_check import scratch_labels
@@ -23,6 +22,7 @@ from harness.provision.engine import connect
 from harness.provision.images import agent_image
 from harness.provision.routes import Routes
 from kafka_chaos import launch
+from kafka_chaos.cli.console import say
 from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, produce
 from tests.suites.test_other_engines import OWN_LOOPBACK

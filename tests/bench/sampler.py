@@ -10,10 +10,10 @@ result is the ratio of the medians.
 import argparse
 from statistics import median
 
-from harness.cli.console import say
 from harness.core.cluster import TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from kafka_chaos import launch
+from kafka_chaos.cli.console import say
 from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, produce
 

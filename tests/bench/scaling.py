@@ -12,9 +12,9 @@ import shlex
 import sys
 from pathlib import Path
 
-from harness.cli.console import say
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
+from kafka_chaos.cli.console import say
 from kafka_chaos.runs import prepare_run
 from tests.bench._goals import Goal, exit_code
 from tests.bench._runs import run_child

@@ -16,11 +16,11 @@ from collections.abc import Sequence
 from dataclasses import astuple
 from pathlib import Path
 
-from harness.cli.console import say
 from harness.core.errors import EnvironmentBroken, KafkaChaosError, UsageError
 from harness.provision.image_jars import jars_of
 from harness.provision.images import ensure_agent_image, ensure_broker_image
 from harness.provision.programs import run
+from kafka_chaos.cli.console import say
 from tests.patches.edits import Edit, read_edits
 
 _PROGRAM = Path(__file__).with_name("ApplyEdits.java")

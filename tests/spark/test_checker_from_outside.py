@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from harness.cli.main import app
 from harness.core.verdict import Verdict
+from kafka_chaos.cli.main import app
 from tests.spark.ops import Folder, Rec, filler, final, info, ok, poll
 from verifiers.checks.checker import CHECKERS
 from verifiers.report import write_report

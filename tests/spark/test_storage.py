@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from pyspark.sql import SparkSession
 
-from harness.campaigns.shared.single_run import verify_and_report
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from kafka_chaos.campaigns.shared.single_run import verify_and_report
 from tests.spark.everything import write_everything
 from verifiers.op_history.job import verify_histories
 from verifiers.run_folder.remote import archive_run, fetch_run

@@ -6,15 +6,15 @@ from dataclasses import replace
 import pytest
 from typer.testing import CliRunner
 
-from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.campaigns.shared.scenario_result import stored_result
-from harness.cli.main import app
-from harness.cli.verify import verify_paths
-from harness.configuration.stored_run import repeated
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from kafka_chaos.campaigns.shared.accepted_findings import AcceptedFindings
+from kafka_chaos.campaigns.shared.scenario_result import stored_result
+from kafka_chaos.cli.main import app
+from kafka_chaos.cli.verify import verify_paths
+from kafka_chaos.configuration.stored_run import repeated
 from tests.stored_runs import (
     CHECKLIST,
     DUAL_WRITE,

@@ -56,7 +56,7 @@ def kafka_chaos(
 
 def command(*arguments: str | Path) -> list[str]:
     """Return the command line of a command."""
-    return [sys.executable, "-m", "harness.cli.main", *map(str, arguments)]
+    return [sys.executable, "-m", "kafka_chaos.cli.main", *map(str, arguments)]
 
 
 def judged(

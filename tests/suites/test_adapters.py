@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from harness.campaigns.shared.single_run import run_and_verify
 from harness.cluster.pool import ClusterPool
 from harness.core.clients.adapters import ADAPTERS
 from harness.journals.reasons import ReasonCode
 from harness.run.runner import Runner
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.campaigns.shared.single_run import run_and_verify
 from tests.scenarios import scenario_of
 from tests.suites.verdicts import assert_nothing_new, kinds_ruled
 

@@ -104,7 +104,7 @@ def test_staging_is_reached_only_on_request_and_no_secret_is_kept(tmp_path, fore
 
     def execute(*words):
         return subprocess.run(
-            [sys.executable, "-m", "harness.cli.main", *words], stdout=subprocess.PIPE,
+            [sys.executable, "-m", "kafka_chaos.cli.main", *words], stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, text=True, timeout=1200, check=False,
         )  # fmt: skip
 

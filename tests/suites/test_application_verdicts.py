@@ -11,7 +11,7 @@ import pytest
 from harness.journals.faults import read_faults
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
-from harness.scenarios.checklist import case_steps
+from kafka_chaos.scenarios.checklist import case_steps
 from tests.bench.checklist import PROGRAMS
 from tests.suites.console import console_of
 from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of

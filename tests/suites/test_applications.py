@@ -31,7 +31,7 @@ from verifiers.self_test.runner import self_test
 pytestmark = pytest.mark.docker
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
-CLI = [sys.executable, "-m", "harness.cli.main"]
+CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
 BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
 SINK = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "sqlite_sink.py")])
 ZOMBIE = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "zombie.py")])

@@ -21,7 +21,7 @@ from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = pytest.mark.docker
 
-CLI = [sys.executable, "-m", "harness.cli.main"]
+CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "compose.yaml"
 SHAPES = Path(__file__).resolve().parent / "compose_files"
 LAST_WITH_ZOOKEEPER = "3.9.1"

@@ -12,10 +12,10 @@ import pytest
 import yaml
 
 from harness.app_records.dumps import DumpReader
-from harness.cli.scenario_file import FILL_IN
-from harness.cli.service_scenario import compose_scenario
 from harness.core.errors import UsageError
 from harness.core.wait import wait_until
+from kafka_chaos.cli.scenario_file import FILL_IN
+from kafka_chaos.cli.service_scenario import compose_scenario
 from tests.suites.example_overrides import example_image
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

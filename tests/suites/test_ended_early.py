@@ -17,7 +17,7 @@ from tests.suites.leftovers import labels_of, left_behind
 
 pytestmark = pytest.mark.docker
 
-CLI = [sys.executable, "-m", "harness.cli.main"]
+CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
 QUIET = {**os.environ, "CI": "1"}
 
 Harness = subprocess.Popen[bytes]

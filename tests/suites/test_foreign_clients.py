@@ -24,7 +24,7 @@ REFERENCE = CLIENTS / "reference.py"
 def run(store: Path, *flags: str) -> tuple[dict[str, Any], dict[str, Any]]:
     """Run under faults; return the verdict's document and run.json."""
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli.main", "run", *flags, "--duration", "20s",
+        [sys.executable, "-m", "kafka_chaos.cli.main", "run", *flags, "--duration", "20s",
          "--seed", "5", "--faults", "broker_kill,partition", "--json", "--store", str(store)],
         capture_output=True, text=True, timeout=900, check=False, env={**os.environ, "CI": "1"},
     )  # fmt: skip
@@ -66,7 +66,7 @@ def test_a_custom_client_cannot_reach_another_kafka(tmp_path: Path) -> None:
     flags = ("--client-cmd", shlex.join(["bash", "-c", script]), "--store", str(tmp_path))
 
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli.main", "run", "undisturbed", *flags],
+        [sys.executable, "-m", "kafka_chaos.cli.main", "run", "undisturbed", *flags],
         capture_output=True,
         text=True,
         timeout=900,

@@ -11,9 +11,9 @@ import pyarrow.dataset as ds
 import pyarrow.parquet as pq
 import pytest
 
-from harness.campaigns.shared.single_run import RunResult
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
+from kafka_chaos.campaigns.shared.single_run import RunResult
 from verifiers.verdict.job import verify
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -14,18 +14,18 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.client_faults import ClientFaults
 from faults.scheduling.targets import AllBrokers, RandomBroker
-from harness.campaigns.lanes.design import Design, Designer
-from harness.campaigns.lanes.findings import Lane
-from harness.campaigns.lanes.verification import Executed, verify_lanes
-from harness.campaigns.shared.campaign import runs_in
 from harness.cluster.pool import open_cluster, remove
-from harness.configuration.configure import configure, with_topic
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.scenario import Step
 from harness.core.settings.record import settings
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from harness.run.lanes.host import hosting
+from kafka_chaos.campaigns.lanes.design import Design, Designer
+from kafka_chaos.campaigns.lanes.findings import Lane
+from kafka_chaos.campaigns.lanes.verification import Executed, verify_lanes
+from kafka_chaos.campaigns.shared.campaign import runs_in
+from kafka_chaos.configuration.configure import configure, with_topic
 from tests.suites.test_search_shards import command
 
 pytestmark = pytest.mark.docker

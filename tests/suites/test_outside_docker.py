@@ -55,7 +55,7 @@ def _fault(folder: Path, *lines: str) -> str:
 
 def _command(cluster: DockerCluster, store: Path, *flags: str) -> list[str]:
     return [
-        *(sys.executable, "-m", "harness.cli.main", "run", "--bootstrap", cluster.bootstrap),
+        *(sys.executable, "-m", "kafka_chaos.cli.main", "run", "--bootstrap", cluster.bootstrap),
         *(*flags, *FLAGS, "--store", str(store)),
     ]
 

@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, ConsoleMessage, Page, sync_playwright
 
-from harness.campaigns.nightly.index_page import write_index
-from harness.campaigns.nightly.known_findings import KnownFindings
 from harness.provision import apt
+from kafka_chaos.campaigns.nightly.index_page import write_index
+from kafka_chaos.campaigns.nightly.known_findings import KnownFindings
 from tests.documented import DOCUMENTS, ROOT
 from tests.unit import report_fixture as fixture
-from tests.unit.harness.campaigns.test_known import LOSS, OTHER, TODAY, nights_before
-from tests.unit.harness.campaigns.test_night_index import ran
+from tests.unit.kafka_chaos.campaigns.test_known import LOSS, OTHER, TODAY, nights_before
+from tests.unit.kafka_chaos.campaigns.test_night_index import ran
 from verifiers.report import write_report
 
 pytestmark = pytest.mark.nightly

@@ -36,7 +36,7 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 HARNESS = """
 import sys, time, docker
 from harness.cluster.container_agent import ContainerAgent
-from harness.configuration.descriptions import parse_fault
+from kafka_chaos.configuration.descriptions import parse_fault
 from harness.core.cluster import Lease
 name, fault, pid, port = sys.argv[1:]
 agent = ContainerAgent(docker.from_env().containers.get(name))

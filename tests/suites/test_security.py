@@ -38,7 +38,7 @@ def test_a_run_on_a_secured_cluster_keeps_no_secret(tmp_path: Path, flags: tuple
     private.mkdir()
     with (tmp_path / "out").open("wb") as out:
         run = subprocess.Popen(
-            [sys.executable, "-m", "harness.cli.main", "run", *flags, "--duration", "20s",
+            [sys.executable, "-m", "kafka_chaos.cli.main", "run", *flags, "--duration", "20s",
              "--seed", "5", "--json", "--store", str(store)],
             stdout=subprocess.PIPE, stderr=out,
             env={**os.environ, "CI": "1", "TMPDIR": str(private)},
@@ -88,7 +88,7 @@ def test_a_custom_cluster_accepts_a_client_with_its_properties(
     store = tmp_path / "runs"
 
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli.main", "run",
+        [sys.executable, "-m", "kafka_chaos.cli.main", "run",
          "--compose", str(tmp_path / "theirs.yaml"),
          "--client-config", str(tmp_path / "client.properties"), "--duration", "20s", "--seed", "7",
          "--faults", "broker_kill,client_link", "--json", "--store", str(store)],
@@ -133,7 +133,7 @@ def test_jks_stores_with_a_client_certificate_and_custom_client_settings(
     )
 
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli.main", "run", *client,
+        [sys.executable, "-m", "kafka_chaos.cli.main", "run", *client,
          "--compose", str(tmp_path / "theirs.yaml"),
          "--client-config", str(tmp_path / "client.properties"), "--duration", "20s", "--seed", "7",
          "--producer-config", "request.timeout.ms=4000",

@@ -13,7 +13,6 @@ from faults.broker_stop import BrokerStop
 from faults.link import Link
 from faults.partition import Partition
 from faults.power_loss import PowerLoss
-from harness.campaigns.shared.single_run import RunResult
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.cluster.docker.launch import launch
 from harness.core.cluster import Answer, Broker, Lease, TopicSpec
@@ -21,6 +20,7 @@ from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
+from kafka_chaos.campaigns.shared.single_run import RunResult
 from tests.suites.recorded import lost_records
 from tests.suites.witnesses import (
     READY,

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.shared.single_run import RunResult
 from harness.core.errors import KafkaChaosError
 from harness.core.verdict import Verdict
 from harness.journals.old_sentences import old_reasons
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import AnomalyFinding, Counts, Report, VerifiedFault
 from harness.run.runner import Runner
+from kafka_chaos.campaigns.shared.single_run import RunResult
 
 
 class Machine:
@@ -33,10 +33,10 @@ class Machine:
         self.reports: dict[str, Report | KafkaChaosError] = {}
         monkeypatch.setattr(Runner, "execute", lambda runner: self.record_run(runner))
         monkeypatch.setattr("harness.provision.agent_check.failed_checks", lambda *_, **__: {})
-        monkeypatch.setattr("harness.campaigns.shared.jobs.default_jobs", lambda: 1)
+        monkeypatch.setattr("kafka_chaos.campaigns.shared.jobs.default_jobs", lambda: 1)
         self.queue = Queue(self)
         monkeypatch.setattr(
-            "harness.campaigns.shared.campaign.VerificationQueue", lambda _: self.queue
+            "kafka_chaos.campaigns.shared.campaign.VerificationQueue", lambda _: self.queue
         )
 
     @property

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main as cli
 from harness.cluster import outside_cluster
+from kafka_chaos.cli import main as cli
 
 Invoke = Callable[..., tuple[int, str, str]]
 

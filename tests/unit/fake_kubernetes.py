@@ -11,9 +11,9 @@ from harness.cluster.kubernetes.cluster import KubernetesCluster
 from harness.cluster.kubernetes.ledger import Changes
 from harness.cluster.kubernetes.pod_actions import PodActions
 from harness.cluster.kubernetes.pod_watch import PodWatch
-from harness.configuration.setting_text import read_flags
 from harness.core.cluster import Lease
 from harness.core.deployment.spec import ClusterSpec
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.unit.fake_pods import FLAGS, found_cluster
 
 OWN = "kafka-chaos-orders"

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 from harness.cluster.kubernetes import connect
 from harness.cluster.kubernetes.discovery import FoundCluster, PodNode
 from harness.cluster.node import Node
-from harness.configuration.setting_text import read_flags
 from harness.core.cluster import Lease
 from harness.core.deployment.pods import Pod, PodFacts
 from harness.core.deployment.spec import ClusterSpec
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.unit.fake_cluster import FakeCluster
 
 FLAGS = {"kubernetes": "kafka/main", "context": "staging"}

@@ -8,7 +8,7 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from harness.journals.run_dir import RunDir
-from harness.lab.recorded import RecordedRun
+from kafka_chaos.lab.recorded import RecordedRun
 from tests.unit.report_fixture import run_document, verdict_document, write_json, write_lines
 
 TOPIC = "claim"

@@ -8,8 +8,8 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 
 from harness.journals.claim import Outcome
-from harness.lab.claim import find_claim
-from harness.lab.finding import Finding
+from kafka_chaos.lab.claim import find_claim
+from kafka_chaos.lab.finding import Finding
 from tests.unit import lab_fixture
 
 _CHECKERS = (

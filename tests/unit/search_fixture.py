@@ -2,8 +2,8 @@
 
 from random import Random
 
-from harness.campaigns.search.sampled_settings import sample_settings
-from harness.configuration.setting_text import read_flags, write_flags
+from kafka_chaos.campaigns.search.sampled_settings import sample_settings
+from kafka_chaos.configuration.setting_text import read_flags, write_flags
 
 
 def sampled(flags, number, *, kafka, stream="7"):

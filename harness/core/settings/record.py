@@ -21,7 +21,7 @@ FORMAT = 2
 """The format of stored settings, in run folders and campaigns.
 
 Raise it whenever a stored setting is renamed or removed, or changes its type or meaning, and add
-that step to `harness.configuration.upgrade`. A setting that a document lacks has its default.
+that step to `kafka_chaos.configuration.upgrade`. A setting that a document lacks has its default.
 """
 RUN_TOPIC = ""
 """The topic of a target or event that means the run's topic, whatever its name."""

@@ -9,7 +9,7 @@ from typing import Any, TypeVar, cast
 log = logging.getLogger(__name__)
 
 _Hooks = TypeVar("_Hooks")
-_BUILT_IN = ("faults.", "workloads.", "harness.")
+_BUILT_IN = ("faults.", "workloads.", "harness.", "kafka_chaos.")
 _SIMILARITY = 0.8
 
 

@@ -15,7 +15,6 @@ import pytest
 import fault_agent
 from faults.partition import Partition
 from faults.scheduling.targets import RandomBroker
-from harness.configuration.fault_requirements import with_supported_faults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, UsageError
 from harness.core.fault import FAULTS
@@ -23,6 +22,7 @@ from harness.core.schedule import Mix
 from harness.journals.run_dir import Journal
 from harness.provision.agent_check import summarize_checks
 from harness.run.injector import Header, Injector
+from kafka_chaos.configuration.fault_requirements import with_supported_faults
 from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.verdict.fault_evidence import evidence_sources, evidence_summary
@@ -103,7 +103,7 @@ fault_agent.__path__.append(str(folder / "agent"))
 from fault_agent import leases, program, registry, watch
 from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.docker_cluster import DockerCluster
-from harness.configuration.fault_reference import updated_page
+from kafka_chaos.configuration.fault_reference import updated_page
 from tests.scenarios import configured
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import UsageError

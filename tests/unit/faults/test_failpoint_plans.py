@@ -10,16 +10,16 @@ from typer.testing import CliRunner
 from faults.failpoints.catalog import built_in_failpoints
 from faults.pause_at import PauseAt
 from faults.scheduling.targets import Controller, FollowerOf, LeaderOf, TransactionCoordinatorOf
-from harness.cli.main import app
-from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.configuration.descriptions import parse_fault, parse_step
-from harness.configuration.failpoint_file import read_failpoints
-from harness.configuration.fault_reference import updated_page
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.fault import brief
 from harness.core.schedule import Script
 from harness.run.nemesis import plan, plan_json
+from kafka_chaos.cli.main import app
+from kafka_chaos.cli.scenario_file import read_scenario_file, scenario_text
+from kafka_chaos.configuration.descriptions import parse_fault, parse_step
+from kafka_chaos.configuration.failpoint_file import read_failpoints
+from kafka_chaos.configuration.fault_reference import updated_page
 from tests.documented import ROOT
 from tests.scenarios import configured, document_of
 

@@ -302,12 +302,12 @@ def test_evidence_raises_no_question_by_itself() -> None:
 
 # -- nobody outside asks for a class or a name -----------------------------------------------------
 
-PACKAGES = ("harness", "workloads", "verifiers")
+PACKAGES = ("kafka_chaos", "harness", "workloads", "verifiers")
 WORDS_OF_A_SCRIPT = (
-    "harness/scenarios/", "harness/claims/", "harness/campaigns/search/swarm.py",
-    "harness/campaigns/search/app_swarm.py", "harness/campaigns/search/steering.py",
-    "harness/campaigns/matrix/guarantees.py", "harness/campaigns/search/tour.py",
-    "harness/campaigns/search/leads.py", "harness/campaigns/lanes/",
+    "kafka_chaos/scenarios/", "kafka_chaos/claims/", "kafka_chaos/campaigns/search/swarm.py",
+    "kafka_chaos/campaigns/search/app_swarm.py", "kafka_chaos/campaigns/search/steering.py",
+    "kafka_chaos/campaigns/matrix/guarantees.py", "kafka_chaos/campaigns/search/tour.py",
+    "kafka_chaos/campaigns/search/leads.py", "kafka_chaos/campaigns/lanes/",
     "harness/cluster/kubernetes/rights.py",
 )  # fmt: skip
 """These create faults, or name them in messages."""

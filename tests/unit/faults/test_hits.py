@@ -8,8 +8,6 @@ from faults.broker_kill import BrokerKill
 from faults.response_drop import ResponseDrop
 from faults.scheduling.events import FaultHit
 from faults.scheduling.targets import RandomBroker
-from harness.campaigns.narrowing.shrink import _with_steps, steps_of
-from harness.configuration.fault_requirements import with_supported_faults
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.evidence import format_details
@@ -23,6 +21,8 @@ from harness.journals.faults import read_faults
 from harness.journals.run_dir import read_lines
 from harness.run.cluster_watch import ClusterWatch
 from harness.run.injector import Header, Injector
+from kafka_chaos.campaigns.narrowing.shrink import _with_steps, steps_of
+from kafka_chaos.configuration.fault_requirements import with_supported_faults
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.harness.run.test_cluster_watch import Watched
 

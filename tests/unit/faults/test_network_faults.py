@@ -16,7 +16,6 @@ from faults.latency import Latency
 from faults.packet_loss import PacketLoss
 from faults.partition import Partition
 from faults.support.partition_shapes import shaped_pairs
-from harness.configuration.descriptions import call, parse_fault
 from harness.core.cluster import Answer, Broker, Lease, NodeLayout
 from harness.core.deployment.needs import cluster_to_start, doctor_checks
 from harness.core.deployment.spec import ClusterSpec
@@ -25,6 +24,7 @@ from harness.core.fault import brief, describe
 from harness.provision import agent_check
 from harness.provision.templates import agent_rights
 from harness.run.overlaps import can_overlap
+from kafka_chaos.configuration.descriptions import call, parse_fault
 from tests.parsed import parse_faults
 from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster

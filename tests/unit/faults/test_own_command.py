@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from faults.own_command import OwnCommand
-from harness.configuration.descriptions import call, parse_fault
 from harness.core.cluster import Broker, Lease
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.fault import FaultTraits, describe, recorded_traits
 from harness.core.wait import wait_until
+from kafka_chaos.configuration.descriptions import call, parse_fault
 from tests.documented import ROOT
 from tests.unit.fake_cluster import FakeCluster
 

@@ -10,11 +10,8 @@ import pytest
 from faults.response_delay import ResponseDelay
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import Receivers
-from harness.campaigns.narrowing.shrink import _with_steps
-from harness.cli.scenario_file import read_scenario_file, scenario_text
 from harness.cluster.docker.compose_files.nodes import ServiceNode
 from harness.cluster.docker.compose_files.read import ComposeFile
-from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -24,6 +21,9 @@ from harness.core.proxy_rule import AgentRule
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.injector import Active, Header, Injector
 from harness.run.nemesis import plan
+from kafka_chaos.campaigns.narrowing.shrink import _with_steps
+from kafka_chaos.cli.scenario_file import read_scenario_file, scenario_text
+from kafka_chaos.configuration.stored_run import repeated
 from tests import scenarios
 from tests.scenarios import document_of
 

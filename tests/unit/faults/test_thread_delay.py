@@ -11,7 +11,6 @@ import pytest
 from faults.broker_kill import BrokerKill
 from faults.scheduling.targets import BrokerOfId, Receivers
 from faults.thread_delay import Area, ThreadDelay
-from harness.configuration.descriptions import parse_fault
 from harness.core.cluster import Lease
 from harness.core.errors import UsageError
 from harness.core.hit import has_missed
@@ -20,6 +19,7 @@ from harness.journals.faults import read_faults
 from harness.journals.run_dir import Journal
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import Nemesis, plan
+from kafka_chaos.configuration.descriptions import parse_fault
 from tests.scenarios import scenario_of
 from tests.unit.fake_cluster import FakeCluster
 from tests.unit.harness.run.test_nemesis import Inline

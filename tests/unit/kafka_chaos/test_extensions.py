@@ -9,8 +9,6 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from harness.cli.main import app
-from harness.configuration.descriptions import parse_fault
 from harness.core.cluster import Broker
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, TARGETS
@@ -18,9 +16,11 @@ from harness.core.scenario import SCENARIOS
 from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import Journal, RunDir
-from harness.lab.claim import CLAIMS
 from harness.run.injector import Header, Injector
 from harness.run.nemesis import plan_json
+from kafka_chaos.cli.main import app
+from kafka_chaos.configuration.descriptions import parse_fault
+from kafka_chaos.lab.claim import CLAIMS
 from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.checks.checker import CHECKERS

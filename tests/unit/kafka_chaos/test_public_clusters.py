@@ -217,7 +217,7 @@ def test_the_same_seed_draws_the_same_victims() -> None:
 
 
 def test_only_a_registered_scenario_is_changed_by_name() -> None:
-    from harness.scenarios.mixed import mixed
+    from kafka_chaos.scenarios.mixed import mixed
 
     with pytest.raises(UsageError, match="changed by duration_s: use dataclasses"):
         runs.run(mixed(), duration_s=30)

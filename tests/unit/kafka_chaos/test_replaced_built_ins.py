@@ -35,15 +35,15 @@ def mine():
 
 LOOK_UP = """
 from harness.core.fault import FAULTS
-from harness.lab.claim import find_claim
+from kafka_chaos.lab.claim import find_claim
 
 print(json.dumps([FAULTS["reassign"].__module__, find_claim("70")[0]]))
 """
 
 SEARCH = """
-from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.swarm import checks_of_swarm
-from harness.configuration.setting_text import read_flags
+from kafka_chaos.campaigns.search.campaign import Search
+from kafka_chaos.campaigns.search.swarm import checks_of_swarm
+from kafka_chaos.configuration.setting_text import read_flags
 from harness.core.schedule import scheduled_faults
 from tests.scenarios import scenario_of
 

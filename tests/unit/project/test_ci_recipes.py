@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.cli.ci_files import write_recipe
 from harness.core.errors import UsageError
+from kafka_chaos.cli.ci_files import write_recipe
 
 RECIPES = Path(__file__).parents[3] / "examples" / "ci"
 STEPS = yaml.safe_load((RECIPES / "action.yml").read_text())["runs"]["steps"]
@@ -128,7 +128,7 @@ def test_init_writes_a_recipe_where_its_own_text_expects_it(system, tmp_path, mo
 
 UNTIL_THE_CLUSTER = """
 import sys
-from harness.campaigns.shared import single_run
+from kafka_chaos.campaigns.shared import single_run
 from kafka_chaos.__main__ import main
 single_run.run_and_verify = lambda *_, **__: sys.exit(77)
 main()

@@ -13,12 +13,12 @@ import typer
 from packaging.requirements import Requirement
 
 import kafka_chaos
-from harness.cli.main import app
 from harness.core.cluster import Lease
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.fault import FAULTS
 from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
+from kafka_chaos.cli.main import app
 from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
 from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster

@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 import typer
 
-from harness.campaigns.search.campaign import Search
-from harness.cli.main import app
-from harness.configuration.setting_text import read_flags
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import EnvironmentBroken, HealFailed, HistoryUnreadable, UsageError
 from harness.core.fault import describe, phrase
 from harness.core.schedule import Mix
 from harness.core.wait import wait_until
+from kafka_chaos.campaigns.search.campaign import Search
+from kafka_chaos.cli.main import app
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.bench import _power_trial, power
 from tests.bench._bugs import BUGS, Bug
 from tests.bench._goals import exit_code

@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.summary import newly_shown_by
-from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
-from harness.configuration.setting_text import read_flags
-from harness.configuration.stored_run import repeated
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
 from harness.core.workload import WORKLOADS
 from harness.journals.run_dir import RunDir
+from kafka_chaos.campaigns.search.campaign import Search
+from kafka_chaos.campaigns.search.summary import newly_shown_by
+from kafka_chaos.campaigns.shared.accepted_findings import AcceptedFindings
+from kafka_chaos.campaigns.shared.scenario_result import AnomalyCount, ScenarioResult
+from kafka_chaos.configuration.setting_text import read_flags
+from kafka_chaos.configuration.stored_run import repeated
 from tests.bench import _power_trial, power
 from tests.bench._power_replay import new_anomalies
 from tests.bench._power_trial import Wanted, trial_of

@@ -7,9 +7,6 @@ from pathlib import Path
 import pytest
 from confluent_kafka import KafkaError
 
-from harness.campaigns.search.sampled_settings import without_unsupported
-from harness.configuration.configure import configure
-from harness.configuration.setting_text import read_flags
 from harness.core.clients.adapters import ADAPTERS
 from harness.core.clients.library import ClientLibrary
 from harness.core.clients.producer_settings import GUARANTEE_KEYS
@@ -18,6 +15,9 @@ from harness.core.op import OpType
 from harness.provision import adapter_builds
 from harness.provision.client_packages import ensure_client, reject_unknown_client
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.campaigns.search.sampled_settings import without_unsupported
+from kafka_chaos.configuration.configure import configure
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.documented import ROOT
 from tests.scenarios import restored, scenario_of
 from workloads.clients.foreign_pipe import differing_settings

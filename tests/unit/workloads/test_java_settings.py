@@ -2,11 +2,11 @@
 
 import pytest
 
-from harness.campaigns.search.sampled_settings import without_unsupported
-from harness.configuration.configure import configure
-from harness.configuration.setting_text import read_flags
 from harness.core.errors import UsageError
 from harness.core.workload_hooks import workload_hooks
+from kafka_chaos.campaigns.search.sampled_settings import without_unsupported
+from kafka_chaos.configuration.configure import configure
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.scenarios import scenario_of
 from tests.unit import search_fixture
 

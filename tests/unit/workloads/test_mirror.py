@@ -8,18 +8,18 @@ import pytest
 from typer.testing import CliRunner
 
 from faults.mirror_kill import MirrorKill
-from harness.campaigns.narrowing.bisect import on_release
-from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.sampled_settings import run_samples
-from harness.cli.file_kinds import reject_other_kind
-from harness.cli.main import app
-from harness.configuration.gaps import gap_lines
 from harness.core.errors import UsageError
 from harness.core.fault import fault_traits
 from harness.core.mirror import MirrorSpec
 from harness.core.scenario import SCENARIOS
 from harness.core.schedule import scheduled_faults
 from harness.core.settings.record import settings
+from kafka_chaos.campaigns.narrowing.bisect import on_release
+from kafka_chaos.campaigns.search.campaign import Search
+from kafka_chaos.campaigns.search.sampled_settings import run_samples
+from kafka_chaos.cli.file_kinds import reject_other_kind
+from kafka_chaos.cli.main import app
+from kafka_chaos.configuration.gaps import gap_lines
 from tests.mirror_files import FLOW, PLANTED, properties, strimzi
 from tests.scenarios import scenario_of
 

@@ -5,10 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.cli.file_kinds import kind_of_file
-from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.configuration.consent import needing_consent
-from harness.configuration.stored_run import repeated
 from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.case import CASES
 from harness.core.app.model import DUMP, FEED
@@ -17,6 +13,10 @@ from harness.core.app.traffic import AppProfile
 from harness.core.errors import UsageError
 from harness.core.settings.record import settings_of
 from harness.run.app.applicability import is_shared, why_untried
+from kafka_chaos.cli.file_kinds import kind_of_file
+from kafka_chaos.cli.scenario_file import read_scenario_file, scenario_text
+from kafka_chaos.configuration.consent import needing_consent
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import document_of, scenario_of
 
 PAY = {"command": "./pay", "input": "orders", "output": "payments, dead"}

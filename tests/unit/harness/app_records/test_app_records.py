@@ -11,13 +11,13 @@ from harness.app_records.finder import IdFinder
 from harness.app_records.numbers import NUMBER_FORMS, UNUSED_PRODUCER
 from harness.app_records.render import Renderer
 from harness.app_records.schema import load_schema
-from harness.cli.scenario_file import scenario_flags
-from harness.configuration.stored_run import repeated
 from harness.core.app.model import INPUT_HEADER, uuid_of, values_of_ids
 from harness.core.errors import UsageError
 from harness.core.op import value_of
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.cli.scenario_file import scenario_flags
+from kafka_chaos.configuration.stored_run import repeated
 from tests.documented import ROOT
 from tests.scenarios import scenario_of
 

@@ -10,7 +10,6 @@ from random import Random
 import pytest
 import yaml
 
-from harness.cli.night_file import read_night
 from harness.cluster.docker.compose_files.adapt import adapt_compose_file
 from harness.cluster.docker.compose_files.broker_config import read_properties
 from harness.cluster.docker.compose_files.client_listener import ClientSecurity
@@ -21,6 +20,7 @@ from harness.cluster.docker.compose_files.read import read_compose_cluster, read
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.settings.record import RunSettings
+from kafka_chaos.cli.night_file import read_night
 from tests.documented import ROOT
 from tests.scenarios import configured
 

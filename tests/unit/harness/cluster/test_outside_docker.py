@@ -11,7 +11,6 @@ from harness.cluster import outside_cluster
 from harness.cluster.docker.launch import launch
 from harness.cluster.outside_cluster import OutsideCluster, connect
 from harness.cluster.pool import ClusterPool
-from harness.configuration.stored_run import repeated
 from harness.core.cluster import Broker, TopicSpec
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.deployment.spec import ClusterSpec
@@ -20,6 +19,7 @@ from harness.core.view import PartitionState
 from harness.journals.run_dir import RunDir
 from harness.run.nemesis import plan
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import configured, scenario_of
 from tests.unit.search_fixture import sampled
 

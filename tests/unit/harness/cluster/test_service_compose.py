@@ -9,11 +9,11 @@ from harness.cluster.docker.compose_files.adapt import adapt_services
 from harness.cluster.docker.compose_files.read import read_compose_cluster
 from harness.cluster.docker.compose_files.stages import DEPENDENCIES, JOBS
 from harness.cluster.docker.topology import render
-from harness.configuration.stored_run import repeated
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import scenario_of
 
 FILE = """

@@ -5,8 +5,6 @@ import shutil
 import pytest
 import yaml
 
-from harness.cli.dump_hints import dump_command
-from harness.cli.service_scenario import compose_scenario
 from harness.cluster.docker.compose_files.app_service import AppService
 from harness.cluster.docker.compose_files.preview import planned_changes
 from harness.cluster.docker.compose_files.read import read_compose_cluster, read_compose_file
@@ -15,6 +13,8 @@ from harness.core.app.exec_targets import exec_targets
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.errors import UsageError
 from harness.core.secrets.commands import hide_passwords
+from kafka_chaos.cli.dump_hints import dump_command
+from kafka_chaos.cli.service_scenario import compose_scenario
 from tests.scenarios import scenario_of
 
 pytestmark = pytest.mark.skipif(not shutil.which("docker"), reason="needs docker compose")

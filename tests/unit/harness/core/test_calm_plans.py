@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from harness.configuration.stored_run import repeated
 from harness.core.schedule import longest_outage_s
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import configured, in_format_1
 
 WORKLOADS = ("consumer_group", "share_group", "compacted", "retention")

@@ -8,10 +8,6 @@ import pytest
 
 from harness.app_records.render import Renderer
 from harness.app_records.templates import SAMPLE_RUN, stored_header
-from harness.cli.night_file import read_night
-from harness.cli.scenario_file import scenario_text
-from harness.configuration.descriptions import parse_fault
-from harness.configuration.secret_flags import hidden
 from harness.core.errors import UsageError
 from harness.core.secrets import commands as command_secrets
 from harness.core.secrets.commands import hide_passwords, with_passwords
@@ -21,6 +17,10 @@ from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.cli.night_file import read_night
+from kafka_chaos.cli.scenario_file import scenario_text
+from kafka_chaos.configuration.descriptions import parse_fault
+from kafka_chaos.configuration.secret_flags import hidden
 from tests.scenarios import scenario_of
 
 DUMP = "PGPASSWORD=tiger42 psql -c 'select 1'"

@@ -12,10 +12,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from harness.campaigns.compare.run_sets import read_side
-from harness.campaigns.narrowing.bisect import on_release
-from harness.cli.scenario_file import scenario_flags
-from harness.configuration.stored_run import repeated
 from harness.core.builds.distribution import read_distribution
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
@@ -23,6 +19,10 @@ from harness.core.version import numbers
 from harness.journals.run_dir import RunDir
 from harness.provision import derived_images
 from harness.provision.versions import reject_unknown_versions
+from kafka_chaos.campaigns.compare.run_sets import read_side
+from kafka_chaos.campaigns.narrowing.bisect import on_release
+from kafka_chaos.cli.scenario_file import scenario_flags
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import configured, document_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine

@@ -12,12 +12,6 @@ import pytest
 import yaml
 
 from faults.operations.upgrade import Upgrade
-from harness.campaigns.compare.run_sets import read_side
-from harness.campaigns.narrowing.bisect import on_release
-from harness.campaigns.shared.resume import on_default_kafka
-from harness.cli.night_file import read_night
-from harness.cli.scenario_file import scenario_flags
-from harness.configuration.stored_run import repeated
 from harness.core.builds.patch import read_patch
 from harness.core.deployment.needs import cluster_to_start
 from harness.core.deployment.spec import ClusterSpec
@@ -25,11 +19,17 @@ from harness.core.errors import UsageError
 from harness.core.settings.record import RunSettings
 from harness.core.version import DEFAULT_KAFKA, numbers
 from harness.journals.run_dir import RunDir
-from harness.lab.claim import find_claim
-from harness.lab.claim_run import ClaimRun
-from harness.lab.variation import Variation
 from harness.provision import derived_images
 from harness.provision.versions import reject_unknown_versions
+from kafka_chaos.campaigns.compare.run_sets import read_side
+from kafka_chaos.campaigns.narrowing.bisect import on_release
+from kafka_chaos.campaigns.shared.resume import on_default_kafka
+from kafka_chaos.cli.night_file import read_night
+from kafka_chaos.cli.scenario_file import scenario_flags
+from kafka_chaos.configuration.stored_run import repeated
+from kafka_chaos.lab.claim import find_claim
+from kafka_chaos.lab.claim_run import ClaimRun
+from kafka_chaos.lab.variation import Variation
 from tests.scenarios import configured, document_of, scenario_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine

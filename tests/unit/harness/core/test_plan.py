@@ -27,7 +27,6 @@ from faults.scheduling.targets import (
     TransactionCoordinatorOf,
 )
 from faults.support import checks
-from harness.configuration.descriptions import parse_fault, parse_target
 from harness.core import schedule
 from harness.core.contract import Contract
 from harness.core.coordinators import OFFSETS_TOPIC
@@ -40,6 +39,7 @@ from harness.core.schedule import Mix, Script
 from harness.core.workload import TimeLimited
 from harness.run.nemesis import plan, plan_json, with_run_ids
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.configuration.descriptions import parse_fault, parse_target
 from tests.scenarios import configured, restored
 from workloads.consumer_group import ConsumerGroup
 from workloads.send_poll import SendPoll

@@ -6,11 +6,11 @@ import shutil
 import pyarrow.parquet as pq
 import pytest
 
-from harness.campaigns.shared.single_run import verify_and_report_all
 from harness.core.errors import HistoryUnreadable, UsageError
 from harness.history.manifest import check_manifest, write_manifest
 from harness.history.seal import seal
 from harness.journals.run_dir import RunDir
+from kafka_chaos.campaigns.shared.single_run import verify_and_report_all
 from tests.stored_runs import NAMES, unpack
 from verifiers.run_folder.unmanifested import check_unmanifested
 

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from harness.campaigns.shared.scenario_result import ScenarioResult
 from harness.journals.old_sentences import parse_loss_cause
 from harness.journals.reasons import LossCause, LossCode
 from harness.journals.verdict import Report
+from kafka_chaos.campaigns.shared.scenario_result import ScenarioResult
 
 ORDERS = {"topic": "orders", "partition": 0}
 TRUNCATED = "broker 2 cut orders-0 to offset 1,077 at 3.1 s"

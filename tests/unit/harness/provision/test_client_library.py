@@ -9,7 +9,6 @@ from typing import Any, cast
 
 import pytest
 
-from harness.campaigns.nightly.campaign import Night
 from harness.cluster.docker.docker_cluster import DockerCluster
 from harness.core.clients.library import ClientLibrary, ClientRuntime
 from harness.core.deployment.spec import ClusterSpec
@@ -22,6 +21,7 @@ from harness.provision import client_packages, python_packages
 from harness.provision.versions import reject_unknown_versions
 from harness.run.context import Phases, RunContext
 from harness.security.access import Access
+from kafka_chaos.campaigns.nightly.campaign import Night
 from tests.scenarios import configured
 from workloads.clients.control import loaded_library
 

@@ -9,12 +9,12 @@ from pathlib import Path
 import psutil
 import pytest
 
-from harness.cli.process import stoppable
 from harness.cluster.docker.containers import Compose
 from harness.core.errors import ClusterBroken, EnvironmentBroken
 from harness.core.wait import wait_until
 from harness.provision import programs
 from harness.provision.programs import in_parallel, run
+from kafka_chaos.cli.process import stoppable
 
 
 def slow_program(folder: Path) -> Path:

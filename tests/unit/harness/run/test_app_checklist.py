@@ -15,9 +15,6 @@ import pytest
 import kafka_chaos
 from faults.app_bad_input import AppBadInput
 from faults.app_write_error import AppWriteError
-from harness.cli.scenario_file import read_scenario_file, scenario_text
-from harness.configuration.setting_text import read_flags
-from harness.configuration.stored_run import repeated
 from harness.core.app.advice import Symptom, advice_lines
 from harness.core.app.case import CASES
 from harness.core.app.model import APP, DUMP, FEED
@@ -37,6 +34,9 @@ from harness.run.app.matching import Settled
 from harness.run.app.pace import Pace, usual_s
 from harness.run.kinds import run_of
 from harness.run.nemesis import plan, plan_json
+from kafka_chaos.cli.scenario_file import read_scenario_file, scenario_text
+from kafka_chaos.configuration.setting_text import read_flags
+from kafka_chaos.configuration.stored_run import repeated
 from tests.documented import ROOT
 from tests.scenarios import document_of, scenario_of
 from verifiers.verdict.app_cases import with_cases

@@ -10,17 +10,17 @@ from unittest.mock import Mock
 import pytest
 
 from faults.own_command import OwnCommand
-from harness.cli.file_kinds import kind_of_file
-from harness.cli.night_file import read_night
-from harness.cli.settings import as_given
-from harness.configuration.descriptions import parse_fault, split_calls
-from harness.configuration.field_values import choices_of
-from harness.configuration.stored_run import repeated
 from harness.core.errors import UsageError
 from harness.core.fault import FAULTS, brief, describe
 from harness.core.settings.record import RunSettings
 from harness.journals.run_dir import RunDir
 from harness.run.scenario_run import ScenarioRun
+from kafka_chaos.cli.file_kinds import kind_of_file
+from kafka_chaos.cli.night_file import read_night
+from kafka_chaos.cli.settings import as_given
+from kafka_chaos.configuration.descriptions import parse_fault, split_calls
+from kafka_chaos.configuration.field_values import choices_of
+from kafka_chaos.configuration.stored_run import repeated
 from tests.scenarios import scenario_of
 
 APP = {"app": "./worker", "app_input": "in", "app_output": "out"}
@@ -110,7 +110,9 @@ def test_a_literal_in_braces_is_sent_unchanged_with_one_warning(invoke, literal,
 
 @pytest.mark.parametrize(("header", "warnings"), [("a=Dear {name}", 1), ("a={{ key }} {}", 0)])
 def test_run_warns_before_it_starts_anything(invoke, monkeypatch, header, warnings):
-    monkeypatch.setattr("harness.cli.main.stoppable", Mock(side_effect=UsageError("not started")))
+    monkeypatch.setattr(
+        "kafka_chaos.cli.main.stoppable", Mock(side_effect=UsageError("not started"))
+    )
 
     _, _, err = invoke("run", *FLAGS, "--app-header", header)
 

@@ -10,13 +10,7 @@ import pytest
 
 from faults.cpu_limit import CpuLimit
 from faults.response_drop import ResponseDrop
-from harness.campaigns.search.campaign import Search
-from harness.campaigns.search.summary import SearchSummary
-from harness.campaigns.shared.measurements import FaultCounts, Measured
-from harness.campaigns.shared.repetitions import RETRY
-from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from harness.cluster.container_agent import ContainerAgent
-from harness.configuration.setting_text import read_flags
 from harness.core.errors import HealFailed, NotInjected
 from harness.core.fault import FaultTraits, describe
 from harness.core.schedule import scheduled_faults
@@ -27,6 +21,12 @@ from harness.journals.run_dir import RunDir, read_lines
 from harness.run.injector import Header, Injector
 from harness.run.preparation import prepare_faults
 from kafka_chaos import Chaos
+from kafka_chaos.campaigns.search.campaign import Search
+from kafka_chaos.campaigns.search.summary import SearchSummary
+from kafka_chaos.campaigns.shared.measurements import FaultCounts, Measured
+from kafka_chaos.campaigns.shared.repetitions import RETRY
+from kafka_chaos.campaigns.shared.scenario_result import ScenarioResult, stored_result
+from kafka_chaos.configuration.setting_text import read_flags
 from tests.scenarios import scenario_of
 from tests.stored_runs import unpack
 from tests.unit.fake_cluster import FakeCluster

@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from harness.configuration.configure import configure
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.settings.record import settings
 from harness.run import steady
+from kafka_chaos.configuration.configure import configure
 
 OFFSETS = "offsets.topic.replication.factor"
 ONE_BROKER = {"brokers": 1, "replication_factor": 1, "min_isr": 1, "faults": ()}

@@ -12,8 +12,6 @@ from faults.broker_kill import BrokerKill
 from faults.broker_stop import BrokerStop
 from faults.response_drop import ResponseDrop
 from faults.scheduling.targets import AllBrokers, BrokerOfId
-from harness.campaigns.shared.budget import Budget
-from harness.cli.scenario_file import scenario_text
 from harness.cluster.docker import start_priority
 from harness.core.errors import UsageError
 from harness.core.fault import FaultTraits
@@ -25,6 +23,8 @@ from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.nemesis import plan
 from harness.run.runner import Runner
 from harness.run.step_limits import AFTER_SKIPPED, NO_TARGET, OUT_OF_TIME, TOO_LATE, StepLimits
+from kafka_chaos.campaigns.shared.budget import Budget
+from kafka_chaos.cli.scenario_file import scenario_text
 from tests.scenarios import scenario_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine

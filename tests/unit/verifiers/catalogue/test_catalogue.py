@@ -14,10 +14,10 @@ from types import SimpleNamespace
 import pytest
 from pyarrow.fs import LocalFileSystem
 
-from harness.campaigns.shared.accepted_findings import AcceptedFindings
-from harness.cli.known_file import known_findings
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, DefectMatch, VerifiedFault
+from kafka_chaos.campaigns.shared.accepted_findings import AcceptedFindings
+from kafka_chaos.cli.known_file import known_findings
 from tests.documented import ROOT
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine, report
@@ -145,7 +145,7 @@ def test_known_builtin_keeps_a_match_from_deciding_the_exit_code(
     invoke, machine, monkeypatch, command, flags, code
 ):
     machine.report = late_end_txn
-    fits = "harness.campaigns.shared.budget.Budget.fits_another_run"
+    fits = "kafka_chaos.campaigns.shared.budget.Budget.fits_another_run"
     monkeypatch.setattr(fits, lambda *_, **__: len(machine.runners) < 5)
     without_openings = ("--faults", "broker_kill") if command == "search" else ()
 

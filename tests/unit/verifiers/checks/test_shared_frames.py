@@ -5,8 +5,8 @@ import json
 import pytest
 from typer.testing import CliRunner
 
-from harness.cli.main import app
 from kafka_chaos import UsageError, shared_frame
+from kafka_chaos.cli.main import app
 from tests.documented import ROOT
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.frame import Frames, Input, frame_named, requested_by

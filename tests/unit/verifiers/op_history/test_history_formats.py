@@ -6,10 +6,10 @@ from random import Random
 import pytest
 from typer.testing import CliRunner
 
-from harness.campaigns.shared.stored_runs import history_or_run
-from harness.cli.main import app
-from harness.cli.verify import PathResult
 from harness.core.errors import UsageError
+from kafka_chaos.campaigns.shared.stored_runs import history_or_run
+from kafka_chaos.cli.main import app
+from kafka_chaos.cli.verify import PathResult
 from tests.spark.formats.cases import FILES, LOGS
 from verifiers.op_history.formats.converter import convert
 from verifiers.op_history.formats.edn import read_edn
@@ -105,7 +105,7 @@ def test_one_flag_takes_several_files(monkeypatch):
         calls.append((paths, produced, consumed))
         return [PathResult(document={}, code=0)]
 
-    monkeypatch.setattr("harness.cli.verify.verify_paths", verify_paths)
+    monkeypatch.setattr("kafka_chaos.cli.verify.verify_paths", verify_paths)
     arguments = ["verify", "h", "--produced", "a", "b", "--exact", "--consumed=c", "d"]
 
     assert CliRunner().invoke(app, arguments).exit_code == 0

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.verify import verify_paths
 from harness.core.errors import UsageError
 from harness.core.verdict import Verdict
+from kafka_chaos.cli.verify import verify_paths
 from verifiers.op_history.file_summary import FileSummary, Problem
 from verifiers.op_history.job import prepare_folder
 from verifiers.op_history.plots.axes import Axes, Axis

@@ -11,16 +11,16 @@ from markdown_it import MarkdownIt
 from rich.console import Console
 
 from harness import markdown
-from harness.campaigns.matrix.claims import ClaimMatrix
-from harness.campaigns.matrix.contracts import ContractMatrix, cell_settings
-from harness.campaigns.narrowing.trials import write_summary
-from harness.campaigns.nightly.campaign import NightSummary
-from harness.campaigns.search.campaign import SearchSummary
-from harness.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
-from harness.cli import console
 from harness.core.support.text import visible
 from harness.core.verdict import Verdict
 from harness.journals.claim import ClaimResult, Outcome
+from kafka_chaos.campaigns.matrix.claims import ClaimMatrix
+from kafka_chaos.campaigns.matrix.contracts import ContractMatrix, cell_settings
+from kafka_chaos.campaigns.narrowing.trials import write_summary
+from kafka_chaos.campaigns.nightly.campaign import NightSummary
+from kafka_chaos.campaigns.search.campaign import SearchSummary
+from kafka_chaos.campaigns.shared.scenario_result import HEADLINES, AnomalyCount, ScenarioResult
+from kafka_chaos.cli import console
 from tests.scenarios import scenario_of
 from tests.unit import report_fixture
 from verifiers.report import write_report

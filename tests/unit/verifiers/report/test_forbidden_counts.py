@@ -7,8 +7,6 @@ from dataclasses import asdict, replace
 import pytest
 from junitparser import JUnitXml
 
-from harness.campaigns.shared.scenario_result import AnomalyCount
-from harness.configuration.field_values import read_dataclass
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
 from harness.journals.reasons import LossCause, LossCode
@@ -21,6 +19,8 @@ from harness.journals.verdict import (
     VerifiedFault,
     ViolationExample,
 )
+from kafka_chaos.campaigns.shared.scenario_result import AnomalyCount
+from kafka_chaos.configuration.field_values import read_dataclass
 from tests.unit import report_fixture as fixture
 from verifiers.checks.checker import CHECKERS
 from verifiers.checks.execution import MAX_EXAMPLES, CheckResults, _summary

@@ -6,14 +6,14 @@ import re
 import pytest
 from typer.testing import CliRunner
 
-from harness.campaigns.nightly.run_log import NightLog
-from harness.campaigns.shared import single_run
-from harness.campaigns.shared.scenario_result import stored_result
-from harness.cli.main import app
 from harness.core.errors import HistoryUnreadable
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from kafka_chaos.campaigns.nightly.run_log import NightLog
+from kafka_chaos.campaigns.shared import single_run
+from kafka_chaos.campaigns.shared.scenario_result import stored_result
+from kafka_chaos.cli.main import app
 from tests.stored_runs import NAMES, unpack
 from verifiers.report import write_report
 from verifiers.run_folder.first_layout import is_first_layout

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from typer.testing import CliRunner
 
-from harness.cli.main import app
+from kafka_chaos.cli.main import app
 from verifiers.checks.checker import checkers_of_runs
 from verifiers.self_test import runner as module
 from verifiers.self_test.injection import INJECTIONS

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from harness.cli.known_file import known_findings
 from harness.core.contract import Contract
+from kafka_chaos.cli.known_file import known_findings
 from tests.unit.catalogue_fixture import Case, build, violation
 from verifiers.verdict.failure_keys import with_every_failure
 from verifiers.verdict.fingerprint import fingerprints

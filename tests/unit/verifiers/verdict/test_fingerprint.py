@@ -7,8 +7,6 @@ from typing import Any
 
 import pytest
 
-from harness.campaigns.narrowing.shrink import suspects
-from harness.campaigns.narrowing.trials import TargetFinding
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
 from harness.journals.verdict import (
@@ -18,6 +16,8 @@ from harness.journals.verdict import (
     VerifiedFault,
     ViolationExample,
 )
+from kafka_chaos.campaigns.narrowing.shrink import suspects
+from kafka_chaos.campaigns.narrowing.trials import TargetFinding
 from tests.documented import ROOT
 from tests.unit.event_story import Story
 from verifiers.facts.causes.loss_causes import counted_causes, loss_causes

@@ -8,12 +8,12 @@ from dataclasses import replace
 
 import pytest
 
-from harness.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from harness.core.contract import Contract
 from harness.core.verdict import Verdict
 from harness.journals.reasons import LossCause, LossCode
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import AnomalyFinding, Report, VerifiedFault, ViolationExample
+from kafka_chaos.campaigns.shared.scenario_result import ScenarioResult, stored_result
 from tests.documented import ROOT
 from tests.stored_runs import FINGERPRINTS, unpack
 from verifiers.verdict import fingerprint

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from harness.configuration.configure import configure
 from harness.core.settings.record import settings, settings_of
 from harness.core.verdict import Verdict
 from harness.journals.verdict import AnomalyFinding, Report
+from kafka_chaos.configuration.configure import configure
 from tests.unit.catalogue_cases import CASES
 from tests.unit.catalogue_fixture import build
 from verifiers.catalogue.matching import DEFECTS, with_defects
