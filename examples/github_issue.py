@@ -24,10 +24,16 @@ def gh(*args: str) -> str:
 def issue_of(fingerprint: str) -> dict | None:
     issues = json.loads(
         gh(
-            "issue", "list", "--state", "all", "--search", f"{fingerprint} in:title",
-            "--json", "number,title,state",
+            "issue",
+            "list",
+            "--state",
+            "all",
+            "--search",
+            f"{fingerprint} in:title",
+            "--json",
+            "number,title,state",
         )
-    )  # fmt: skip
+    )
     return next((issue for issue in issues if issue["title"].startswith(fingerprint)), None)
 
 

@@ -59,9 +59,12 @@ class AddressChange:
             layout = cluster.layout_of(victim)
             (old,) = layout.addresses
             moved = cluster.ask_agent(
-                victim, "move_address", address=old, node_pids=node_pids,
+                victim,
+                "move_address",
+                address=old,
+                node_pids=node_pids,
                 client_ports=layout.ports["client"],
-            )  # fmt: skip
+            )
             cluster.record_address(victim, moved["address"])
             found = cluster.ask_agent(
                 victim, "resolve_host", host=moved["host"], node_pids=node_pids

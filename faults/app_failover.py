@@ -74,9 +74,12 @@ class AppFailover:
         if (entrance := cluster.entrance) is None:
             raise NotInjected("app_failover needs a run with --app.")
         failover = {
-            "effect": "failover", "how": self.how, "victim": self.victim, "ms": MAX_MS,
+            "effect": "failover",
+            "how": self.how,
+            "victim": self.victim,
+            "ms": MAX_MS,
             "topics": application_of(cluster).spec.output_topics,
-        }  # fmt: skip
+        }
         rules = cluster.fault_state[_RULES] = []
         for settings in (failover, *(_BESIDE_MOVES if self.how == "moves" else ())):
             rules.append(GatewayRule(entrance))
@@ -90,9 +93,10 @@ class AppFailover:
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del victims
         occurs(
-            lambda: _journal(cluster).get("is_elected", True), timeout_s=_ELECTION_S,
+            lambda: _journal(cluster).get("is_elected", True),
+            timeout_s=_ELECTION_S,
             what="the imitated election",
-        )  # fmt: skip
+        )
         for rule in cluster.fault_state.get(_RULES, ()):
             rule.disarm()
         if not (journal := _journal(cluster)):
@@ -112,9 +116,11 @@ class AppFailover:
         api = {"api": api_name(entry["api_key"])} if "api_key" in entry else {}
         what = f"redirected {api['api']} request" if api else "closed connection"
         return Hit(
-            node=entry["node"], at_ns=entry["hit_ns"], details={"effect": "failover", **api},
+            node=entry["node"],
+            at_ns=entry["hit_ns"],
+            details={"effect": "failover", **api},
             what=f"{what} of {entry['client_id'] or 'the program'}",
-        )  # fmt: skip
+        )
 
 
 def _journal(cluster: Nodes) -> Journal:

@@ -70,9 +70,11 @@ class AppInputTransactions:
         # Ordinary inputs have been sent, so another attempt can take the place of this one.
         missed = {HIT_COUNT: 0} if count < len(has_gaps) else {}
         return Evidence(
-            "inject", observed=is_frozen and not missed, details={"with_gaps": count, **missed},
+            "inject",
+            observed=is_frozen and not missed,
+            details={"with_gaps": count, **missed},
             question="" if count else "does the cluster permit transactions? See clients/*.log.",
-        )  # fmt: skip
+        )
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:
         del cluster, victims

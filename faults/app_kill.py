@@ -145,9 +145,11 @@ class AppKill(AppFault):
             else:
                 rule.inject(cluster, brokers)
                 is_hit = occurs(
-                    app, lambda: rule.hits(cluster, brokers), limit_s,
+                    app,
+                    lambda: rule.hits(cluster, brokers),
+                    limit_s,
                     f"the program's {' or '.join(trigger.apis)}",
-                )  # fmt: skip
+                )
             app.hold_inputs()
             evidence = take_down(cluster, everyone if is_hit else chosen)
             if trigger.apis and (is_hit or self._api):
@@ -220,9 +222,11 @@ def _kill_with_backlog(cluster: Cluster, numbers: Sequence[int], backlog_s: floa
         for number in numbers:
             app.instances.start(number)
         has_begun = occurs(
-            app, lambda: any(app.processed_since(down_ns)) or rule.hits(cluster, cluster.brokers),
-            app.spec.stuck_after_s, "the program to begin with its backlog",
-        )  # fmt: skip
+            app,
+            lambda: any(app.processed_since(down_ns)) or rule.hits(cluster, cluster.brokers),
+            app.spec.stuck_after_s,
+            "the program to begin with its backlog",
+        )
         evidence = take_down(cluster, numbers)
     finally:
         _release(cluster)

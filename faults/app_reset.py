@@ -59,9 +59,12 @@ class AppReset:
 
         with suppress(WaitTimeout):
             count = wait_until(
-                reset, timeout_s=_CONNECTED_S, interval_s=0.02, stop=app.stop,
+                reset,
+                timeout_s=_CONNECTED_S,
+                interval_s=0.02,
+                stop=app.stop,
                 what="a connection of the program to a broker",
-            )  # fmt: skip
+            )
         return Evidence("inject", observed=count > 0, details={"closed_sockets": count})
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:

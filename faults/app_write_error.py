@@ -17,8 +17,14 @@ _RULES = {
     ),
     # While its response is delayed, the next requests overtake the failed one.
     "retriable": ProgramRule(
-        {**_PRODUCE, "effect": "refuse", "error_code": _NOT_LEADER_OR_FOLLOWER, "every": 5,
-         "limit": 12, "ms": 300},
+        {
+            **_PRODUCE,
+            "effect": "refuse",
+            "error_code": _NOT_LEADER_OR_FOLLOWER,
+            "every": 5,
+            "limit": 12,
+            "ms": 300,
+        },
         _REFUSED,
     ),
     "unavailable": ProgramRule(
@@ -27,7 +33,7 @@ _RULES = {
     "lost": ProgramRule(
         {**_PRODUCE, "effect": "drop", "every": 5, "limit": 3}, "dropped {api} response to {sender}"
     ),
-}  # fmt: skip
+}
 
 
 @fault("app_write_error")

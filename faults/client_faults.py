@@ -66,9 +66,11 @@ class ClientFaults(Imitation):
         chain = self.chain or drawn_chain(random, cluster.lease.hold_s)
         links = cluster.fault_state[LINKS] = links_of(chain)
         settings = {
-            "effect": "chain", "seed": self.seed, "cells": [each.cell() for each in _retriable()],
+            "effect": "chain",
+            "seed": self.seed,
+            "cells": [each.cell() for each in _retriable()],
             "links": [link.in_gateway(random.randint(1, _MAX_SKIPPED)) for link in links],
-        }  # fmt: skip
+        }
         return Evidence("inject", observed=bool(rule_for_aliases(cluster, settings).journal()))
 
     def hits(self, cluster: Nodes, victims: Sequence[Broker]) -> Sequence[Hit]:
@@ -85,9 +87,11 @@ class ClientFaults(Imitation):
         hits = self.hits(cluster, victims)
         confirmed = sum(hit.details["is_confirmed"] for hit in hits)
         return Evidence(
-            "heal", observed=confirmed > 0, details={**hit_details(hits), LINKS: confirmed},
+            "heal",
+            observed=confirmed > 0,
+            details={**hit_details(hits), LINKS: confirmed},
             question="did any client send a request?",
-        )  # fmt: skip
+        )
 
 
 def _hits(link: Link, entry: Mapping[str, Any]) -> Iterator[Hit]:
@@ -108,7 +112,8 @@ def _hits(link: Link, entry: Mapping[str, Any]) -> Iterator[Hit]:
     for hit in own if link.kind == "error" else ():
         error = _retriable()[hit["cell"]]
         yield Hit(
-            node=hit["node"], at_ns=hit.get("delivered_ns", hit["hit_ns"]),
+            node=hit["node"],
+            at_ns=hit.get("delivered_ns", hit["hit_ns"]),
             what=f"{error.name} response to a {error.api} request of {hit['client_id']}",
             details={**hit, **details, **error.details()},
-        )  # fmt: skip
+        )

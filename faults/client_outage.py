@@ -55,9 +55,10 @@ class ClientOutage(Imitation):
             how, victim = "outage", self.alias
         rule = rule_for_aliases(cluster, {"effect": "failover", "how": how, "victim": str(victim)})
         is_settled = occurs(
-            lambda: (rule.journal() or {}).get("is_elected"), timeout_s=_ELECTION_S,
+            lambda: (rule.journal() or {}).get("is_elected"),
+            timeout_s=_ELECTION_S,
             what="the imitated election",
-        )  # fmt: skip
+        )
         return Evidence("inject", observed=is_settled)
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:

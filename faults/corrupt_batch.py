@@ -82,10 +82,13 @@ class CorruptBatch:
 
         def change(broker: Broker) -> Mapping[str, Any]:
             return cluster.ask_agent(
-                broker, "flip_bit" if self.file == "segment" else "truncate_index",
-                log_dirs=log_dirs[broker], topic=self.topic, partition=self.partition,
+                broker,
+                "flip_bit" if self.file == "segment" else "truncate_index",
+                log_dirs=log_dirs[broker],
+                topic=self.topic,
+                partition=self.partition,
                 live=self.live,
-            )  # fmt: skip
+            )
 
         places, failure = destroy_each(victims, change)
         cluster.fault_state["places"] = places

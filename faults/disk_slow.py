@@ -99,7 +99,10 @@ class DiskSlow(OnLoopDisks):
     def _probe_s(self, cluster: Cluster, broker: Broker) -> float:
         blocks = self._kib_per_s // _BLOCK_KIB or 1
         response = cluster.ask_agent(
-            broker, "disk_speed", writes=self.iops or 1, write_bytes=blocks * _BLOCK_KIB * 1024,
+            broker,
+            "disk_speed",
+            writes=self.iops or 1,
+            write_bytes=blocks * _BLOCK_KIB * 1024,
             timeout_ms=_PROBE_TIMEOUT_MS,
-        )  # fmt: skip
+        )
         return round(float(response["seconds"]), 3)

@@ -102,10 +102,14 @@ class InterruptedRestart:
             killed(cluster, [node])
         cluster.hold_down(node)
         line = cluster.ask_agent(
-            node, "interrupt", path=cluster.layout_of(node).server_log, pattern=_LINES[stage],
+            node,
+            "interrupt",
+            path=cluster.layout_of(node).server_log,
+            pattern=_LINES[stage],
             first="SIGTERM" if is_shutdown else "start",
-            second="SIGTERM" if self.how == "stop" else "SIGKILL", limit_s=_STAGE_S,
-        )["line"]  # fmt: skip
+            second="SIGTERM" if self.how == "stop" else "SIGKILL",
+            limit_s=_STAGE_S,
+        )["line"]
         if line:
             occurs(
                 lambda: cluster.process_of(node) is None,

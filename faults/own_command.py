@@ -155,10 +155,15 @@ class _Call:
     def _execute(self, command: str) -> tuple[int, str]:
         try:
             child = subprocess.Popen(  # noqa: S603 (the user's command)
-                self.argv(command), env={**os.environ, **self.variables()}, text=True,
-                errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT, start_new_session=True,
-            )  # fmt: skip
+                self.argv(command),
+                env={**os.environ, **self.variables()},
+                text=True,
+                errors="replace",
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
         except OSError as error:
             raise ClusterBroken(f"{command!r} cannot be run: {error.strerror}.") from error
         with child:

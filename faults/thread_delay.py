@@ -20,9 +20,17 @@ from harness.core.scenario import Scenario
 from harness.core.wait import occurs
 
 Area = Literal[
-    "all", "replication", "storage", "quorum", "controller", "group_coordinator",
-    "transaction_coordinator", "share_coordinator", "tiered_storage", "server",
-]  # fmt: skip
+    "all",
+    "replication",
+    "storage",
+    "quorum",
+    "controller",
+    "group_coordinator",
+    "transaction_coordinator",
+    "share_coordinator",
+    "tiered_storage",
+    "server",
+]
 
 _PATTERNS = {name.replace(" ", "_"): pattern for name, pattern in AREA_PATTERNS.items()} | {
     "server": r"^\.kafka\.(server|utils)\.|\.kafka\.(server|queue|deferred|image)\.|\.FileRecords"
@@ -135,10 +143,15 @@ class ThreadDelay:
         forget(cluster)
         for victim in victims:
             cluster.ask_agent(
-                victim, "delay_threads", name=armed_in(cluster).name, classes=self.class_pattern,
-                class_count=self.classes, longest_ms=self.max_ms, seed=self.seed or 0,
+                victim,
+                "delay_threads",
+                name=armed_in(cluster).name,
+                classes=self.class_pattern,
+                class_count=self.classes,
+                longest_ms=self.max_ms,
+                seed=self.seed or 0,
                 only=self.names,
-            )  # fmt: skip
+            )
         return Evidence("inject", observed=True, details={"armed": [v.node_id for v in victims]})
 
     def heal(self, cluster: Nodes, victims: Sequence[Broker]) -> Evidence:

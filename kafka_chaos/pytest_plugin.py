@@ -69,39 +69,53 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Add the options; each has an environment variable as its default."""
     group = parser.getgroup("kafka-chaos")
     group.addoption(
-        "--chaos", default=os.environ.get("KAFKA_CHAOS_FAULTS"), metavar="FAULT,…",
+        "--chaos",
+        default=os.environ.get("KAFKA_CHAOS_FAULTS"),
+        metavar="FAULT,…",
         help="inject these faults into the kafka_bootstrap cluster while tests run; xdist workers "
         "share the cluster; 'none' shares it without faults",
-    )  # fmt: skip
+    )
     group.addoption(
-        "--chaos-kafka", default=os.environ.get("KAFKA_CHAOS_KAFKA"), metavar="V",
+        "--chaos-kafka",
+        default=os.environ.get("KAFKA_CHAOS_KAFKA"),
+        metavar="V",
         help="Apache Kafka version for clusters that do not specify one",
-    )  # fmt: skip
+    )
     group.addoption(
-        "--chaos-kafka-dist", default=os.environ.get("KAFKA_CHAOS_KAFKA_DIST"), metavar="PATH",
+        "--chaos-kafka-dist",
+        default=os.environ.get("KAFKA_CHAOS_KAFKA_DIST"),
+        metavar="PATH",
         help="Kafka release tarball or folder of jars for clusters that specify no version",
-    )  # fmt: skip
+    )
     group.addoption(
-        "--chaos-kafka-patch", default=os.environ.get("KAFKA_CHAOS_KAFKA_PATCH"), metavar="JAR",
+        "--chaos-kafka-patch",
+        default=os.environ.get("KAFKA_CHAOS_KAFKA_PATCH"),
+        metavar="JAR",
         help="jar of changed Kafka classes for clusters that specify no version",
-    )  # fmt: skip
+    )
     for name, (metavar, text) in _KUBERNETES_OPTIONS.items():
         default = os.environ.get(f"KAFKA_CHAOS_{name.upper()}")
         flag = f"--chaos-{name.replace('_', '-')}"
         group.addoption(flag, default=default, metavar=metavar, help=text)
     group.addoption(
-        "--chaos-seed", type=int, default=os.environ.get("KAFKA_CHAOS_SEED"), metavar="N",
+        "--chaos-seed",
+        type=int,
+        default=os.environ.get("KAFKA_CHAOS_SEED"),
+        metavar="N",
         help="seed for plans and victims (default: random, printed in the header)",
-    )  # fmt: skip
+    )
     group.addoption(
-        "--chaos-store", default=os.environ.get("KAFKA_CHAOS_STORE", "runs"), metavar="DIR",
+        "--chaos-store",
+        default=os.environ.get("KAFKA_CHAOS_STORE", "runs"),
+        metavar="DIR",
         help="directory for run folders (default: runs)",
-    )  # fmt: skip
+    )
     group.addoption(
-        "--chaos-keep-cluster", choices=("never", "failed", "always"),
+        "--chaos-keep-cluster",
+        choices=("never", "failed", "always"),
         default=os.environ.get("KAFKA_CHAOS_KEEP_CLUSTER", "never"),
         help="when to keep a cluster after its test (default: never)",
-    )  # fmt: skip
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:

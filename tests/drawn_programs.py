@@ -18,9 +18,16 @@ BUGS = {
 }
 """The case that must find each bug."""
 OTHER_CASES = (
-    "kill-before-first-commit", "kill-before-produce", "kill-after-produce", "kill-before-commit",
-    "kill-after-commit", "kill-with-backlog", "writes-refused", "instance-joins", "fatal-errors",
-)  # fmt: skip
+    "kill-before-first-commit",
+    "kill-before-produce",
+    "kill-after-produce",
+    "kill-before-commit",
+    "kill-after-commit",
+    "kill-with-backlog",
+    "writes-refused",
+    "instance-joins",
+    "fatal-errors",
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -61,10 +68,13 @@ def draw(seed):
 
     bug = list(BUGS)[seed // 2 % len(BUGS)] if seed % 2 else ""
     return Switches(
-        bug=bug, commit_s=logarithmic(0.1, 180), speed=logarithmic(5, 2000),
+        bug=bug,
+        commit_s=logarithmic(0.1, 180),
+        speed=logarithmic(5, 2000),
         instances=random.randint(1 + (bug == "hangs-in-rebalance"), 3),
-        deduplicates=random.random() < 0.3, scales_down=random.random() < 0.3,
+        deduplicates=random.random() < 0.3,
+        scales_down=random.random() < 0.3,
         stalls=random.choice(["", "", "observer", "producer"]),
         stalls_after_s=random.uniform(0, 10),
         cases=(BUGS.get(bug) or random.choice(OTHER_CASES), "sigterm"),
-    )  # fmt: skip
+    )

@@ -23,7 +23,15 @@ def write_stores(folder: Path) -> None:
         f"{trust} -keystore trust.p12 -storetype PKCS12",
     ):
         subprocess.run(
-            ["keytool", "-J-XX:TieredStopAtLevel=1", *arguments.split(),
-             "-storepass", STORE_PASSWORD],
-            cwd=folder, check=True, capture_output=True, timeout=120,
-        )  # fmt: skip
+            [
+                "keytool",
+                "-J-XX:TieredStopAtLevel=1",
+                *arguments.split(),
+                "-storepass",
+                STORE_PASSWORD,
+            ],
+            cwd=folder,
+            check=True,
+            capture_output=True,
+            timeout=120,
+        )

@@ -83,9 +83,12 @@ def _edge(
         f"{name}_{field}": told
         for name, (deed, mop) in (("from", source), ("to", target))
         for field, told in (
-            ("op", deed.op), ("mop", mop), ("ok", deed.type == "ok"), ("invoked", deed.invoked),
+            ("op", deed.op),
+            ("mop", mop),
+            ("ok", deed.type == "ok"),
+            ("invoked", deed.invoked),
         )
-    }  # fmt: skip
+    }
     return {"kind": kind, "key": key, "value": value, "next_value": next_value, **ends}
 
 

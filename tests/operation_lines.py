@@ -14,9 +14,12 @@ def seen(
 ) -> dict[str, Any]:
     """Return a check. `reading` may set `is_copying` and `is_pending`."""
     return {
-        "event": "checked", "time_ns": round(at_s * S), "healthy_s": healthy_s, "is_final": final,
+        "event": "checked",
+        "time_ns": round(at_s * S),
+        "healthy_s": healthy_s,
+        "is_final": final,
         "reading": {"value": value, "is_copying": False, "is_pending": False, **reading},
-    }  # fmt: skip
+    }
 
 
 def unanswered(at_s: float) -> dict[str, Any]:

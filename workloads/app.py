@@ -119,10 +119,13 @@ class App(AppSettings):
             role="producer",
             module=f"workloads.clients.{'app_http_feeder' if self.feed_url else 'app_feeder'}",
             settings={
-                "topic": FEED, "command": self.app_feed, "url": self.feed_url,
-                "partitions": self.partitions, "record_size_bytes": self.record_size_bytes,
+                "topic": FEED,
+                "command": self.app_feed,
+                "url": self.feed_url,
+                "partitions": self.partitions,
+                "record_size_bytes": self.record_size_bytes,
             },
-        )  # fmt: skip
+        )
 
     def _observers(self) -> list[ClientSpec]:
         # A fetch returns as soon as there is a record, so a longer wait only saves requests.

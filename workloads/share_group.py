@@ -30,11 +30,16 @@ _TRANSACTION_TIMEOUT_S = 10.0
 """An abandoned transaction blocks a read_committed share group for this long."""
 _UNSUPPORTED_SETTINGS = frozenset(
     {
-        "auto.offset.reset", "auto.commit.interval.ms", "session.timeout.ms",
-        "heartbeat.interval.ms", "fetch.error.backoff.ms", "fetch.queue.backoff.ms",
-        "queued.min.messages", "queued.max.messages.kbytes",
+        "auto.offset.reset",
+        "auto.commit.interval.ms",
+        "session.timeout.ms",
+        "heartbeat.interval.ms",
+        "fetch.error.backoff.ms",
+        "fetch.queue.backoff.ms",
+        "queued.min.messages",
+        "queued.max.messages.kbytes",
     }
-)  # fmt: skip
+)
 """librdkafka refuses to create a share consumer with any of these."""
 
 

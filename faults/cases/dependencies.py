@@ -38,7 +38,8 @@ def _without_endpoint(spec: AppSpec, _: AppProfile) -> str:
 
 _ADVICE = (
     Advice(
-        anomaly="app-missing", source=SEMANTICS,
+        anomaly="app-missing",
+        source=SEMANTICS,
         cause="The program stopped retrying a failed call, and continued past its input.",
         fix="Retry without a limit, stop without committing, or use a dead-letter topic.",
         by_library={
@@ -47,27 +48,40 @@ _ADVICE = (
         },
     ),
     Advice(
-        anomaly="app-stuck", source="docs/guides/services.md",
+        anomaly="app-stuck",
+        source="docs/guides/services.md",
         cause="The program does not recover after a call has failed.",
         fix="Give each call a timeout, and reconnect or exit after an error.",
     ),
-)  # fmt: skip
+)
 
 
 def _of_endpoint(name: str, what: str, fault: Fault) -> Case:
     return Case(
-        name=name, what=what, fault=fault, hold_s=OUTAGE_S, family="endpoint", advice=_ADVICE,
-        inapplicable=_without_endpoint, outage_s=usual_outage_s,
-    )  # fmt: skip
+        name=name,
+        what=what,
+        fault=fault,
+        hold_s=OUTAGE_S,
+        family="endpoint",
+        advice=_ADVICE,
+        inapplicable=_without_endpoint,
+        outage_s=usual_outage_s,
+    )
 
 
 def _of_service(
     name: str, what: str, fault: Fault, outage_s: Callable[[Application], float] = usual_outage_s
 ) -> Case:
     return Case(
-        name=name, what=what, fault=fault, hold_s=OUTAGE_S, family="dependency", advice=_ADVICE,
-        by_service=_for_each_service, outage_s=outage_s,
-    )  # fmt: skip
+        name=name,
+        what=what,
+        fault=fault,
+        hold_s=OUTAGE_S,
+        family="dependency",
+        advice=_ADVICE,
+        by_service=_for_each_service,
+        outage_s=outage_s,
+    )
 
 
 _IN_ORDER = (

@@ -17,10 +17,19 @@ from harness.core.fault import Fault
 
 _TABLE = "docs/reference/error-table.md"
 _FOR_INPUTS = (
-    "Produce", "AddPartitionsToTxn", "AddOffsetsToTxn", "TxnOffsetCommit", "EndTxn", "Fetch",
-    "ShareFetch", "ShareAcknowledge", "OffsetCommit", "Heartbeat", "ConsumerGroupHeartbeat",
+    "Produce",
+    "AddPartitionsToTxn",
+    "AddOffsetsToTxn",
+    "TxnOffsetCommit",
+    "EndTxn",
+    "Fetch",
+    "ShareFetch",
+    "ShareAcknowledge",
+    "OffsetCommit",
+    "Heartbeat",
+    "ConsumerGroupHeartbeat",
     "ShareGroupHeartbeat",
-)  # fmt: skip
+)
 """A program may keep sending these. It sends the others only as it starts, joins or recovers."""
 _QUIET_S = 4.0
 """Above the default heartbeat interval."""
@@ -81,13 +90,15 @@ def _without_idempotence(_: AppSpec, profile: AppProfile) -> str:
 
 
 _UNCHECKED = Advice(
-    anomaly="app-missing", source=SEMANTICS,
+    anomaly="app-missing",
+    source=SEMANTICS,
     cause="The program, or its library, continued past a request that had failed.",
     fix="Check the result of every send, and retry or stop instead of committing. If the program "
     "does, upgrade its library.",
-)  # fmt: skip
+)
 _NO_RETRY = Advice(
-    anomaly="app-stuck", source=_TABLE,
+    anomaly="app-stuck",
+    source=_TABLE,
     cause="After an error that can be retried, the program or its library neither retried nor "
     "exited. The report's table shows the error.",
     fix="Upgrade the library. Until then, exit when a call fails or does not return in time.",
@@ -95,45 +106,69 @@ _NO_RETRY = Advice(
         "librdkafka": 'Exit or replace the consumer after the error "Failed to fetch committed '
         'offsets" (librdkafka issue 5586), and when a call does not return in time.',
     },
-)  # fmt: skip
+)
 _NO_NEW_EPOCH = Advice(
-    anomaly="app-stuck", source="KIP-360",
+    anomaly="app-stuck",
+    source="KIP-360",
     cause="The producer keeps an id and epoch that the leader no longer accepts.",
     fix="Create a new producer after UNKNOWN_PRODUCER_ID or OUT_OF_ORDER_SEQUENCE_NUMBER, or exit. "
     "A newer release of the library may bump the epoch itself.",
-)  # fmt: skip
+)
 _NO_EXIT = Advice(
-    anomaly="app-stuck", source="docs/reference/checklist.md",
+    anomaly="app-stuck",
+    source="docs/reference/checklist.md",
     cause="After an error, a client or a thread of the program stopped, but its process stayed up.",
     fix="Exit when a client or a worker stops, so that a supervisor restarts the process. If a "
     "liveness probe would restart it, use --app-liveness.",
-)  # fmt: skip
+)
 _ADVICE = (_UNCHECKED, *NO_IDEMPOTENCE, NOT_ATOMIC)
 
 _RETRIABLE = Case(
-    name="retriable-errors", length=5, what="each request got the errors that a client must retry",
-    fault=ErrorSweep("retriable"), target=AllBrokers(), hold_s=10, family="errors",
+    name="retriable-errors",
+    length=5,
+    what="each request got the errors that a client must retry",
+    fault=ErrorSweep("retriable"),
+    target=AllBrokers(),
+    hold_s=10,
+    family="errors",
     # With queries, the inputs must not stop at the first error.
-    has_hit=lambda _: False, by_service=_parts, until=_has_had_all, is_over=_is_quiet,
+    has_hit=lambda _: False,
+    by_service=_parts,
+    until=_has_had_all,
+    is_over=_is_quiet,
     narrow=_without_returned,
-    need="errors", observe=lambda attempt: {"sent": _sent(attempt)}, advice=(*_ADVICE, _NO_RETRY),
-)  # fmt: skip
+    need="errors",
+    observe=lambda attempt: {"sent": _sent(attempt)},
+    advice=(*_ADVICE, _NO_RETRY),
+)
 
 _IN_ORDER = (
     _RETRIABLE,
     replace(
-        _RETRIABLE, name="producer-forgotten", length=2,
+        _RETRIABLE,
+        name="producer-forgotten",
+        length=2,
         what="a leader lost the state of its producer",
-        fault=ErrorSweep("sequence"), hold_s=6, api="Produce", inapplicable=_without_idempotence,
-        until=_has_had_turn, is_over=_has_had_one, advice=(*_ADVICE, _NO_NEW_EPOCH),
+        fault=ErrorSweep("sequence"),
+        hold_s=6,
+        api="Produce",
+        inapplicable=_without_idempotence,
+        until=_has_had_turn,
+        is_over=_has_had_one,
+        advice=(*_ADVICE, _NO_NEW_EPOCH),
     ),
     replace(
-        _RETRIABLE, name="fatal-errors", length=9,
+        _RETRIABLE,
+        name="fatal-errors",
+        length=9,
         what="each request got the errors that need no retry",
-        fault=ErrorSweep("fatal"), hold_s=6, until=_has_had_turn, is_over=_has_had_one,
+        fault=ErrorSweep("fatal"),
+        hold_s=6,
+        until=_has_had_turn,
+        is_over=_has_had_one,
         advice=(*_ADVICE, _NO_EXIT),
     ),
-)  # fmt: skip
+)
 
 for _position, _case in enumerate(_IN_ORDER, start=30):
     CASES.register(_case.name)(replace(_case, position=_position))

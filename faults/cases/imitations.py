@@ -11,11 +11,15 @@ _IMITATIONS = {
     "group-coordinator-killed": ({"": AppFailover("outage", "group")}, 5.0),
     "txn-coordinator-killed": ({"": AppFailover("outage", "transaction")}, 5.0),
     "rolling-restart": (
-        {"round 1": AppFailover("restart", "0"), "round 2": AppFailover("restart", "1"),
-         "round 3": AppFailover("restart", "2")}, 2.0,
+        {
+            "round 1": AppFailover("restart", "0"),
+            "round 2": AppFailover("restart", "1"),
+            "round 3": AppFailover("restart", "2"),
+        },
+        2.0,
     ),
     "burst": ({"": AppFailover("moves", "0")}, 10.0),
-}  # fmt: skip
+}
 """The fault of each part of a case, and its hold in seconds."""
 
 
@@ -25,8 +29,17 @@ def with_imitation(case: Case) -> Case:
         return case
     parts, hold_s = _IMITATIONS[case.name]
     imitation = Case(
-        name=case.name, what=case.what, family=case.family, api=case.api, need=case.need,
-        inapplicable=case.inapplicable, advice=case.advice, fault=next(iter(parts.values())),
-        target=TheApp(), hold_s=hold_s, by_service=lambda *_: parts, length=case.length,
-    )  # fmt: skip
+        name=case.name,
+        what=case.what,
+        family=case.family,
+        api=case.api,
+        need=case.need,
+        inapplicable=case.inapplicable,
+        advice=case.advice,
+        fault=next(iter(parts.values())),
+        target=TheApp(),
+        hold_s=hold_s,
+        by_service=lambda *_: parts,
+        length=case.length,
+    )
     return replace(case, imitation=imitation)

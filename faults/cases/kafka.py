@@ -163,19 +163,24 @@ def _seen_of_takeover(attempt: Attempt) -> Facts:
 
 
 _WEAK_ACKS = Advice(
-    anomaly="app-missing", given=lambda seen: bool({"0", "1"} & set(seen.profile.acks)),
+    anomaly="app-missing",
+    given=lambda seen: bool({"0", "1"} & set(seen.profile.acks)),
     cause="The program does not wait until its records are replicated.",
-    fix="Set acks=all.", source=_PRODUCER,
+    fix="Set acks=all.",
+    source=_PRODUCER,
     by_library={
-        "kafka-python": 'Pass acks="all".', "KafkaJS": "Pass acks: -1 to send().",
+        "kafka-python": 'Pass acks="all".',
+        "KafkaJS": "Pass acks: -1 to send().",
         "kafka-go": "Set the Writer's RequiredAcks to RequireAll.",
         "sarama": "Set Producer.RequiredAcks to WaitForAll.",
         "franz-go": "Pass kgo.RequiredAcks(kgo.AllISRAcks()).",
     },
-)  # fmt: skip
+)
 _EARLY_COMMIT = Advice(
-    anomaly="app-missing", given=lambda seen: seen.commits_inputs and not seen.is_partial,
-    cause="An offset was committed before the output of its input was durable.", source=SEMANTICS,
+    anomaly="app-missing",
+    given=lambda seen: seen.commits_inputs and not seen.is_partial,
+    cause="An offset was committed before the output of its input was durable.",
+    source=SEMANTICS,
     remedy="outputs",
     fix="Turn auto-commit off, and commit only after every write has succeeded.",
     by_library={
@@ -193,14 +198,18 @@ _EARLY_COMMIT = Advice(
         "franz-go": "Pass kgo.AutoCommitMarks(), and call MarkCommitRecords only after every write "
         "has succeeded.",
     },
-)  # fmt: skip
+)
 _EARLY_RESPONSE = Advice(
-    anomaly="app-missing", given=lambda seen: seen.spec.input == FEED, source=SEMANTICS,
+    anomaly="app-missing",
+    given=lambda seen: seen.spec.input == FEED,
+    source=SEMANTICS,
     cause="The program confirmed an input before Kafka had acknowledged its record.",
     fix="Wait for the delivery report before responding, or store the input in an outbox.",
-)  # fmt: skip
+)
 _STARTS_AT_END = Advice(
-    anomaly="app-missing", source=_CONSUMER, remedy="start",
+    anomaly="app-missing",
+    source=_CONSUMER,
+    remedy="start",
     # An average can become too high.
     explains_rows=("too-low", "too-high", "different", "unexpected"),
     given=lambda seen: not (seen.reads_from_start or seen.is_partial),
@@ -213,28 +222,36 @@ _STARTS_AT_END = Advice(
         "sarama": "Set Consumer.Offsets.Initial to OffsetOldest.",
         "franz-go": "Pass kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()).",
     },
-)  # fmt: skip
+)
 NOT_ATOMIC = Advice(
-    anomaly="app-duplicate", source=SEMANTICS, remedy="repeats",
+    anomaly="app-duplicate",
+    source=SEMANTICS,
+    remedy="repeats",
     given=lambda seen: seen.commits_inputs and "TxnOffsetCommit" not in seen.profile.apis,
     cause="The output and the input's offset are not stored atomically.",
     fix="Send the offsets in the output's transaction or, in a database, use a unique key.",
-)  # fmt: skip
+)
 _NO_FLUSH = Advice(
-    anomaly="app-missing", given=lambda seen: seen.commits_inputs, source=SEMANTICS,
+    anomaly="app-missing",
+    given=lambda seen: seen.commits_inputs,
+    source=SEMANTICS,
     cause="An instance gave up partitions and committed inputs that it had not written.",
     fix="On shutdown and on revocation, finish and flush the inputs before their commit.",
-)  # fmt: skip
+)
 _HANGING_CALL = Advice(
-    anomaly="app-stuck", source="docs/results/findings.md, finding 12",
+    anomaly="app-stuck",
+    source="docs/results/findings.md, finding 12",
     given=lambda seen: seen.library == "librdkafka" and "TxnOffsetCommit" in seen.profile.apis,
     cause="librdkafka's send_offsets_to_transaction can hang after a broker has died.",
     fix="It ignores its timeout, so let a watchdog restart the program.",
-)  # fmt: skip
+)
 NO_IDEMPOTENCE = tuple(
     Advice(
-        anomaly=anomaly, cause=cause, given=lambda seen: False in seen.profile.idempotence,
-        fix="Set enable.idempotence=true and acks=all.", source=_PRODUCER,
+        anomaly=anomaly,
+        cause=cause,
+        given=lambda seen: False in seen.profile.idempotence,
+        fix="Set enable.idempotence=true and acks=all.",
+        source=_PRODUCER,
         by_library={
             "kafka-python": 'Pass enable_idempotence=True and acks="all".',
             "KafkaJS": "Pass idempotent: true and maxInFlightRequests: 1 to producer().",
@@ -248,15 +265,19 @@ NO_IDEMPOTENCE = tuple(
         ("app-duplicate", "The producer retried a batch that the broker had."),
         ("app-disorder", "A retried batch was appended after later ones."),
     )
-)  # fmt: skip
+)
 
 
 def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value of AppKill.before)
     killed = "the program was killed just"
     before = Case(
-        name=f"kill-before-{name}", what=f"{killed} before {api}", fault=AppKill(before=api),
-        family="kill", api=api, advice=(_EARLY_COMMIT, _EARLY_RESPONSE, NOT_ATOMIC),
-    )  # fmt: skip
+        name=f"kill-before-{name}",
+        what=f"{killed} before {api}",
+        fault=AppKill(before=api),
+        family="kill",
+        api=api,
+        advice=(_EARLY_COMMIT, _EARLY_RESPONSE, NOT_ATOMIC),
+    )
     after = replace(
         before, name=f"kill-after-{name}", what=f"{killed} after {api}", fault=AppKill(api)
     )
@@ -270,13 +291,18 @@ def _kills(name: str, api: Any) -> tuple[Case, Case]:  # noqa: ANN401 (a value o
 
 _IN_ORDER = (
     Case(
-        name="kill-before-first-commit", what="the program was killed before its first commit",
-        fault=AppKill(after="nothing", every_instance=True), hold_s=1, family="start",
-        inapplicable=_without_offsets, is_first=True,
+        name="kill-before-first-commit",
+        what="the program was killed before its first commit",
+        fault=AppKill(after="nothing", every_instance=True),
+        hold_s=1,
+        family="start",
+        inapplicable=_without_offsets,
+        is_first=True,
         advice=(
             _STARTS_AT_END,
             Advice(
-                anomaly="app-missing", source=SEMANTICS,
+                anomaly="app-missing",
+                source=SEMANTICS,
                 cause="The program drops writes while it starts, or does not finish an input that "
                 "it had begun before the kill.",
                 fix="Take no input until every output is connected, and repeat all writes of an "
@@ -287,34 +313,52 @@ _IN_ORDER = (
     ),
     *_kills("produce", "Produce"),
     Case(
-        name="leader-deposed", fault=Partition(), family="partition", length=2,
+        name="leader-deposed",
+        fault=Partition(),
+        family="partition",
+        length=2,
         what="a leader of the output was cut from its followers, and then deposed",
-        inapplicable=_without_output_topic, candidates=_leaders_to_depose, until=_is_deposed,
-        has_hit=_has_written, need="new-leader", observe=_seen_of_leader,
+        inapplicable=_without_output_topic,
+        candidates=_leaders_to_depose,
+        until=_is_deposed,
+        has_hit=_has_written,
+        need="new-leader",
+        observe=_seen_of_leader,
         advice=(_WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL),
     ),
     *_kills("commit", "OffsetCommit"),
     *_kills("txn-commit", "TxnOffsetCommit"),
     *_kills("end-txn", "EndTxn"),
     Case(
-        name="kill-with-backlog", what="the program was killed with a backlog",
-        fault=AppKill(backlog_s=2.0), family="kill",
+        name="kill-with-backlog",
+        what="the program was killed with a backlog",
+        fault=AppKill(backlog_s=2.0),
+        family="kill",
         advice=(
             Advice(
-                anomaly="app-missing", given=_EARLY_COMMIT.given, source=SEMANTICS,
+                anomaly="app-missing",
+                given=_EARLY_COMMIT.given,
+                source=SEMANTICS,
                 cause="An offset was committed while earlier inputs were still in progress.",
                 fix="Commit only up to the oldest input that no worker has finished.",
             ),
-            _EARLY_RESPONSE, NOT_ATOMIC,
+            _EARLY_RESPONSE,
+            NOT_ATOMIC,
         ),
     ),
     Case(
-        name="writes-refused", what="writes were refused with an error that clients do not retry",
-        fault=AppWriteError("fatal"), hold_s=5, family="write error", api="Produce",
-        inapplicable=without_responses, need="no-replay",
+        name="writes-refused",
+        what="writes were refused with an error that clients do not retry",
+        fault=AppWriteError("fatal"),
+        hold_s=5,
+        family="write error",
+        api="Produce",
+        inapplicable=without_responses,
+        need="no-replay",
         advice=(
             Advice(
-                anomaly="app-missing", source=SEMANTICS,
+                anomaly="app-missing",
+                source=SEMANTICS,
                 cause="The program continued past writes that had failed.",
                 fix="Check the result of every send, and retry or stop instead of committing.",
                 by_library={
@@ -325,7 +369,8 @@ _IN_ORDER = (
                 },
             ),
             Advice(
-                anomaly="app-stuck", source="docs/reference/checklist.md",
+                anomaly="app-stuck",
+                source="docs/reference/checklist.md",
                 cause="After a failed write, the program neither retries nor exits.",
                 fix="Retry the write, or exit so that a supervisor restarts the process. If a "
                 "liveness probe would restart it, use --app-liveness.",
@@ -333,50 +378,98 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="response-lost", what="responses to Produce requests were lost",
-        fault=AppWriteError("lost"), hold_s=1, family="write error", api="Produce",
+        name="response-lost",
+        what="responses to Produce requests were lost",
+        fault=AppWriteError("lost"),
+        hold_s=1,
+        family="write error",
+        api="Produce",
         inapplicable=without_responses,
         # The program may read the copies, from a topic that repartitions its records.
         advice=(replace(NO_IDEMPOTENCE[0], explains_rows=("too-high",)), NO_IDEMPOTENCE[1]),
     ),
     Case(
-        name="request-failed", what="Produce requests failed while the next ones succeeded",
-        fault=AppWriteError("retriable"), hold_s=3, family="write error", api="Produce",
-        inapplicable=without_responses, advice=NO_IDEMPOTENCE,
+        name="request-failed",
+        what="Produce requests failed while the next ones succeeded",
+        fault=AppWriteError("retriable"),
+        hold_s=3,
+        family="write error",
+        api="Produce",
+        inapplicable=without_responses,
+        advice=NO_IDEMPOTENCE,
     ),
     Case(
-        name="sigterm", what="an instance got SIGTERM", fault=AppStop(), family="stop",
-        needs_members=True, progress_check="if-reassigned", advice=(_NO_FLUSH,),
+        name="sigterm",
+        what="an instance got SIGTERM",
+        fault=AppStop(),
+        family="stop",
+        needs_members=True,
+        progress_check="if-reassigned",
+        advice=(_NO_FLUSH,),
     ),
     Case(
-        name="instance-joins", what="an instance joined the group", fault=AppScale("join"),
-        hold_s=1, family="scale", inapplicable=_without_rebalances, needs_members=True,
-        until=lambda attempt: _new_members(attempt) > 0, need="new-member", advice=(_NO_FLUSH,),
-        observe=lambda attempt: {"new_members": _new_members(attempt)}, progress_check="always",
+        name="instance-joins",
+        what="an instance joined the group",
+        fault=AppScale("join"),
+        hold_s=1,
+        family="scale",
+        inapplicable=_without_rebalances,
+        needs_members=True,
+        until=lambda attempt: _new_members(attempt) > 0,
+        need="new-member",
+        advice=(_NO_FLUSH,),
+        observe=lambda attempt: {"new_members": _new_members(attempt)},
+        progress_check="always",
     ),
     Case(
-        name="instance-leaves", what="an instance left the group", fault=AppScale("leave"),
-        hold_s=1, family="scale", inapplicable=_without_rebalances, adapt=_leave,
+        name="instance-leaves",
+        what="an instance left the group",
+        fault=AppScale("leave"),
+        hold_s=1,
+        family="scale",
+        inapplicable=_without_rebalances,
+        adapt=_leave,
         # `instance-joins` ends with an instance that leaves.
-        is_on_request=True, needs_members=True, progress_check="if-reassigned", advice=(_NO_FLUSH,),
+        is_on_request=True,
+        needs_members=True,
+        progress_check="if-reassigned",
+        advice=(_NO_FLUSH,),
     ),
     Case(
-        name="group-coordinator-killed", what="the group's coordinator was killed",
-        fault=BrokerKill(), hold_s=1, family="broker kill", inapplicable=_without_group,
-        candidates=_group_coordinators, advice=(_WEAK_ACKS, _HANGING_CALL),
+        name="group-coordinator-killed",
+        what="the group's coordinator was killed",
+        fault=BrokerKill(),
+        hold_s=1,
+        family="broker kill",
+        inapplicable=_without_group,
+        candidates=_group_coordinators,
+        advice=(_WEAK_ACKS, _HANGING_CALL),
     ),
     Case(
-        name="txn-coordinator-killed", what="a transaction's coordinator was killed",
-        fault=BrokerKill(), hold_s=1, family="broker kill", api="EndTxn",
-        candidates=_transaction_coordinators, advice=(_HANGING_CALL,),
+        name="txn-coordinator-killed",
+        what="a transaction's coordinator was killed",
+        fault=BrokerKill(),
+        hold_s=1,
+        family="broker kill",
+        api="EndTxn",
+        candidates=_transaction_coordinators,
+        advice=(_HANGING_CALL,),
     ),
     Case(
-        name="rolling-restart", what="the brokers were restarted cleanly, one after another",
-        fault=BrokerStop(), is_rolling=True, hold_s=0.2, family="broker kill", length=5,
+        name="rolling-restart",
+        what="the brokers were restarted cleanly, one after another",
+        fault=BrokerStop(),
+        is_rolling=True,
+        hold_s=0.2,
+        family="broker kill",
+        length=5,
         advice=(
-            _WEAK_ACKS, *NO_IDEMPOTENCE, _HANGING_CALL,
+            _WEAK_ACKS,
+            *NO_IDEMPOTENCE,
+            _HANGING_CALL,
             Advice(
-                anomaly="app-stuck", source="Kafka's documentation, Graceful shutdown",
+                anomaly="app-stuck",
+                source="Kafka's documentation, Graceful shutdown",
                 cause="The program or its library did not follow a leader or coordinator to "
                 "another broker.",
                 fix="Upgrade the library. Until then, exit when a call does not return in time.",
@@ -384,13 +477,21 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="burst", what="leaders and coordinators moved, and connections failed, for 10 s",
-        fault=Burst(), hold_s=10, family="burst", candidates=lambda _, cluster: [*cluster.brokers],
+        name="burst",
+        what="leaders and coordinators moved, and connections failed, for 10 s",
+        fault=Burst(),
+        hold_s=10,
+        family="burst",
+        candidates=lambda _, cluster: [*cluster.brokers],
         length=3,
         advice=(
-            _WEAK_ACKS, *NO_IDEMPOTENCE, NOT_ATOMIC, _HANGING_CALL,
+            _WEAK_ACKS,
+            *NO_IDEMPOTENCE,
+            NOT_ATOMIC,
+            _HANGING_CALL,
             Advice(
-                anomaly="app-stuck", source="docs/reference/faults.md",
+                anomaly="app-stuck",
+                source="docs/reference/faults.md",
                 cause="The program or its library did not survive failovers in quick succession.",
                 fix="Upgrade the library, and look at the saved stacks. Until then, exit when no "
                 "record has been processed for some time.",
@@ -398,13 +499,22 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="frozen", what="an instance was frozen until its partitions had moved",
-        fault=AppPause(), family="freeze", inapplicable=_without_rebalances, adapt=_freeze,
-        by_service=_moments, need="takeover", observe=_seen_of_takeover, needs_members=True,
-        waits_for_timeout=True, length=2,
+        name="frozen",
+        what="an instance was frozen until its partitions had moved",
+        fault=AppPause(),
+        family="freeze",
+        inapplicable=_without_rebalances,
+        adapt=_freeze,
+        by_service=_moments,
+        need="takeover",
+        observe=_seen_of_takeover,
+        needs_members=True,
+        waits_for_timeout=True,
+        length=2,
         advice=(
             Advice(
-                anomaly="app-duplicate", source=SEMANTICS,
+                anomaly="app-duplicate",
+                source=SEMANTICS,
                 cause="The frozen instance and its successor both wrote the same inputs.",
                 fix="Send the offsets in a transaction with the group's metadata or, in a "
                 "database, use a unique key.",
@@ -412,23 +522,32 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="duplicate-input", what="inputs were sent twice", fault=AppBadInput("duplicate"),
-        family="bad input", inapplicable=_permits_repeats, is_on_request=True,
+        name="duplicate-input",
+        what="inputs were sent twice",
+        fault=AppBadInput("duplicate"),
+        family="bad input",
+        inapplicable=_permits_repeats,
+        is_on_request=True,
         advice=(
             Advice(
-                anomaly="app-duplicate", source=SEMANTICS,
+                anomaly="app-duplicate",
+                source=SEMANTICS,
                 cause="The program does not recognise an input that it gets at a second offset.",
                 fix="Deduplicate by an id in the record.",
             ),
         ),
     ),
     Case(
-        name="aborted-input", what="inputs were part of an aborted transaction",
-        fault=AppBadInput("aborted"), family="bad input", inapplicable=_without_topic,
+        name="aborted-input",
+        what="inputs were part of an aborted transaction",
+        fault=AppBadInput("aborted"),
+        family="bad input",
+        inapplicable=_without_topic,
         is_on_request=True,
         advice=(
             Advice(
-                anomaly="app-phantom", source=_CONSUMER,
+                anomaly="app-phantom",
+                source=_CONSUMER,
                 given=lambda seen: "read_uncommitted" in seen.profile.isolation,
                 cause="The consumer reads aborted transactions.",
                 fix="Set isolation.level=read_committed.",
@@ -437,22 +556,33 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="malformed-input", what="inputs were malformed", fault=AppBadInput("malformed"),
-        family="bad input", inapplicable=_without_topic, is_on_request=True,
+        name="malformed-input",
+        what="inputs were malformed",
+        fault=AppBadInput("malformed"),
+        family="bad input",
+        inapplicable=_without_topic,
+        is_on_request=True,
         advice=(
             Advice(
-                anomaly="app-stuck", source=SEMANTICS,
+                anomaly="app-stuck",
+                source=SEMANTICS,
                 cause="The program does not get past a record that it cannot parse.",
                 fix="Catch the error, and skip the record or write it to a dead-letter topic.",
             ),
         ),
     ),
     Case(
-        name="idle-input", what="the input was idle and then resumed", fault=AppInputIdle(),
-        hold_s=OUTAGE_S, outage_s=usual_outage_s, family="idle", is_on_request=True,
+        name="idle-input",
+        what="the input was idle and then resumed",
+        fault=AppInputIdle(),
+        hold_s=OUTAGE_S,
+        outage_s=usual_outage_s,
+        family="idle",
+        is_on_request=True,
         advice=tuple(
             Advice(
-                anomaly=anomaly, source=_CONSUMER,
+                anomaly=anomaly,
+                source=_CONSUMER,
                 cause="A connection, a session or a transaction of the program ends while it is "
                 "idle.",
                 fix="Keep polling while idle, begin a transaction only for records, and reconnect "
@@ -462,12 +592,17 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="idle-after-marker", what="the input was idle after a transaction marker",
-        fault=AppInputIdle(marker=True), hold_s=10.0, family="idle", inapplicable=_without_topic,
+        name="idle-after-marker",
+        what="the input was idle after a transaction marker",
+        fault=AppInputIdle(marker=True),
+        hold_s=10.0,
+        family="idle",
+        inapplicable=_without_topic,
         is_on_request=True,
         advice=tuple(
             Advice(
-                anomaly=anomaly, source="KafkaConsumer's Javadoc, Reading Transactional Messages",
+                anomaly=anomaly,
+                source="KafkaConsumer's Javadoc, Reading Transactional Messages",
                 cause="The program or its library expects a record at every offset, but a marker "
                 "has an offset too.",
                 fix="Allow gaps between offsets, and compare the position with the end offset.",
@@ -476,17 +611,22 @@ _IN_ORDER = (
         ),
     ),
     Case(
-        name="input-expires", what="inputs expired while the program was down",
-        fault=AppInputExpiry(), family="expiry", inapplicable=_without_commits, is_on_request=True,
+        name="input-expires",
+        what="inputs expired while the program was down",
+        fault=AppInputExpiry(),
+        family="expiry",
+        inapplicable=_without_commits,
+        is_on_request=True,
         advice=(
             replace(
-                _STARTS_AT_END, given=lambda _: True,
+                _STARTS_AT_END,
+                given=lambda _: True,
                 cause="When its offset had expired, the program also skipped the inputs that were "
                 "still there.",
             ),
         ),
     ),
-)  # fmt: skip
+)
 """The cases that show the most common losses come first."""
 
 for _position, _case in enumerate(_IN_ORDER):

@@ -36,13 +36,21 @@ def _rebalance(attempt: Attempt) -> Facts:
 
 CASES.register("rebalance-in-outage")(
     Case(
-        name="rebalance-in-outage", what="the group rebalanced during an outage of a sink",
-        fault=AppWriteError("unavailable"), hold_s=5, family="scale", position=29,
-        by_service=_sinks, needs_members=True, during=_rebalance, need="rebalance",
+        name="rebalance-in-outage",
+        what="the group rebalanced during an outage of a sink",
+        fault=AppWriteError("unavailable"),
+        hold_s=5,
+        family="scale",
+        position=29,
+        by_service=_sinks,
+        needs_members=True,
+        during=_rebalance,
+        need="rebalance",
         without_service="no sink can be taken away, or no dynamic member of a group was seen",
         advice=(
             Advice(
-                anomaly="app-missing", source="ConsumerRebalanceListener's Javadoc",
+                anomaly="app-missing",
+                source="ConsumerRebalanceListener's Javadoc",
                 cause="When its partition was revoked, the program dropped an input that it was "
                 "retrying, and committed past it.",
                 fix="On revocation, commit only up to the oldest input that has not been written. "
@@ -50,4 +58,4 @@ CASES.register("rebalance-in-outage")(
             ),
         ),
     )
-)  # fmt: skip
+)

@@ -7,16 +7,23 @@ from harness.core.app.model import FEED
 
 CASES.register("transactional-input")(
     Case(
-        name="transactional-input", what="inputs came in small committed transactions",
-        fault=AppInputTransactions(), family="gaps", position=22, needs_members=True,
-        inapplicable=lambda spec, _: "the program reads no input topic" if spec.input == FEED
-        else "",
-        by_service=lambda fault, app: {"": fault} if app.can_transact else {}, is_limit_of_run=True,
+        name="transactional-input",
+        what="inputs came in small committed transactions",
+        fault=AppInputTransactions(),
+        family="gaps",
+        position=22,
+        needs_members=True,
+        inapplicable=lambda spec, _: (
+            "the program reads no input topic" if spec.input == FEED else ""
+        ),
+        by_service=lambda fault, app: {"": fault} if app.can_transact else {},
+        is_limit_of_run=True,
         without_service="transactions need Kafka 0.11 or a service that has them, and a "
         "transaction.state.log.replication.factor of at most the number of brokers",
         advice=tuple(
             Advice(
-                anomaly=anomaly, source="KafkaConsumer's Javadoc, Reading Transactional Messages",
+                anomaly=anomaly,
+                source="KafkaConsumer's Javadoc, Reading Transactional Messages",
                 cause="The program or its framework expects consecutive offsets, but the marker of "
                 "each transaction has an offset too.",
                 fix="Track the offsets that were received, and never wait for the previous one "
@@ -29,4 +36,4 @@ CASES.register("transactional-input")(
             for anomaly in ("app-stuck", "app-missing", "app-duplicate")
         ),
     )
-)  # fmt: skip
+)

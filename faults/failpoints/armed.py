@@ -52,9 +52,13 @@ class Armed:
         def arm_one(victim: Broker) -> None:
             self.earlier_exits[victim.node_id] = exits[victim] + at_start
             cluster.ask_agent(
-                victim, "failpoint_arm", name=self.name, sites=rules[victim], at_start=at_start,
+                victim,
+                "failpoint_arm",
+                name=self.name,
+                sites=rules[victim],
+                at_start=at_start,
                 **settings,
-            )  # fmt: skip
+            )
 
         with ThreadPoolExecutor(max(1, len(victims))) as executor:
             list(executor.map(arm_one, victims))

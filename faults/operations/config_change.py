@@ -36,9 +36,12 @@ _SETTINGS = _TOPIC_SETTINGS | _BROKER_SETTINGS
 A higher minimum ISR keeps those of the lower one. Its default depends on the contract.
 """
 _SAMPLED = (
-    "segment.ms", "index.interval.bytes", "compression.type", "message.timestamp.type",
+    "segment.ms",
+    "index.interval.bytes",
+    "compression.type",
+    "message.timestamp.type",
     "num.replica.fetchers",
-)  # fmt: skip
+)
 """Those that take effect within a hold, and whose default value suits any cluster."""
 
 

@@ -76,9 +76,11 @@ class TopicRecreate(Operation):
             run.require(recreated, completed=False)
             # A broker that has just died is still in the ISR of a new partition.
             occurs(
-                run.host.is_quiet, timeout_s=_FAULT_S if during_fault else 0, stop=run.host.stop,
+                run.host.is_quiet,
+                timeout_s=_FAULT_S if during_fault else 0,
+                stop=run.host.stop,
                 what="the other fault to end",
-            )  # fmt: skip
+            )
             run.require_completion(recreated)
             run.require(with_size())
         run.finished(partitions=second, during_fault=during_fault)

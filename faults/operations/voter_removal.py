@@ -72,9 +72,11 @@ class VoterReplacement(VoterRemoval):
         processes = killed(cluster, victims)
         new = replace(self._old, directory_id=random_uuid())
         cluster.ask_agent(
-            node, "replace_metadata", folder=cluster.layout_of(node).metadata_dir,
+            node,
+            "replace_metadata",
+            folder=cluster.layout_of(node).metadata_dir,
             directory_id=new.directory_id,
-        )  # fmt: skip
+        )
         self._new = new
         self._run.undo_with(self._restoring())
         return Evidence("inject", observed=all(processes.values()), details=kill_details(processes))

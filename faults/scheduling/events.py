@@ -194,9 +194,11 @@ class CommitsResume:
         key = self.topic, self.partition
         old, new = before.committed.get(key), after.committed.get(key)
         return (
-            old is not None and new is not None
-            and old.rested_s >= self.idle_s and new.offset > old.offset
-        )  # fmt: skip
+            old is not None
+            and new is not None
+            and old.rested_s >= self.idle_s
+            and new.offset > old.offset
+        )
 
 
 @event("group_rebalances")

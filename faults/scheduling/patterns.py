@@ -211,11 +211,14 @@ class Alternation:
         event = deck.one_of("event", _recovery_events(fault))
         return tuple(
             Step(
-                at_s=0, fault=fault, target=leader, hold_s=deck.hold_s_of(f"hold {turn}"),
+                at_s=0,
+                fault=fault,
+                target=leader,
+                hold_s=deck.hold_s_of(f"hold {turn}"),
                 after=After(event=event, delay_s=deck.delay_s(f"delay {turn}")) if turn else None,
             )
             for turn in range(self.turns)
-        )  # fmt: skip
+        )
 
 
 @pattern("stale_leader")

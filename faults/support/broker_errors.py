@@ -42,10 +42,13 @@ class BrokerError:
     def details(self) -> dict[str, Any]:
         """Return the keys that describe it in a fault's evidence."""
         return {
-            "api": self.api, "error": self.name, "code": self.code, "kind": self.kind,
+            "api": self.api,
+            "error": self.name,
+            "code": self.code,
+            "kind": self.kind,
             "is_performed": "after" in self.words,
             **({"at_join": True} if "joining" in self.words else {}),
-        }  # fmt: skip
+        }
 
 
 @cache
@@ -58,6 +61,10 @@ def _read(table: dict[str, Any]) -> Iterator[BrokerError]:
         for kind in KINDS:
             for name, *words in map(str.split, row.get(kind, ())):
                 yield BrokerError(
-                    api=api, name=name, code=table["codes"][name], kind=kind,
-                    words=frozenset(words), is_read=row.get("reads", False),
-                )  # fmt: skip
+                    api=api,
+                    name=name,
+                    code=table["codes"][name],
+                    kind=kind,
+                    words=frozenset(words),
+                    is_read=row.get("reads", False),
+                )

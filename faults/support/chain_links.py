@@ -68,10 +68,12 @@ class Link:
         for_ms = _MOVE_MS if self.kind == "move" else round(1000 * self.seconds)
         delay = {"ms": for_ms} if self.kind == "delay" else {}
         return {
-            "settings": {**KINDS[self.kind].settings, **delay}, "nth": self.aim or nth,
+            "settings": {**KINDS[self.kind].settings, **delay},
+            "nth": self.aim or nth,
             # A delay begins only with the response, and ends by itself.
-            "for_ms": for_ms + 1000 * bool(delay), "is_aimed": bool(self.aim),
-        }  # fmt: skip
+            "for_ms": for_ms + 1000 * bool(delay),
+            "is_aimed": bool(self.aim),
+        }
 
 
 def links_of(chain: str) -> list[Link]:

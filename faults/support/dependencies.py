@@ -80,6 +80,8 @@ def recover(cluster: Nodes) -> Evidence:
         del cluster.fault_state[_GUARD]
     has_recovered = occurs(
         lambda: dependency.state() == "running" and dependency.probe() is Answer.ANSWERED,
-        timeout_s=_RECOVERY_S, interval_s=0.5, what=f"{dependency.name} to recover",
-    )  # fmt: skip
+        timeout_s=_RECOVERY_S,
+        interval_s=0.5,
+        what=f"{dependency.name} to recover",
+    )
     return Evidence("heal", observed=has_recovered, details=observe(dependency))

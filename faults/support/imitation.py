@@ -31,9 +31,13 @@ class Imitation:
 
 def imitation_traits(*, is_survivable: bool = False) -> FaultTraits:
     return FaultTraits(
-        hits_requests=True, cuts_clients=True, reads_requests=True, needs_container=False,
-        is_survivable=is_survivable, proof="the gateway must hit a request or a connection",
-    )  # fmt: skip
+        hits_requests=True,
+        cuts_clients=True,
+        reads_requests=True,
+        needs_container=False,
+        is_survivable=is_survivable,
+        proof="the gateway must hit a request or a connection",
+    )
 
 
 def rule_for_aliases(cluster: Nodes, settings: Mapping[str, Any]) -> GatewayRule:

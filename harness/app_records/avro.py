@@ -29,9 +29,10 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _TIMESTAMP = re.compile(r"(local-)?timestamp-(millis|micros|nanos)")
 _PER_SECOND = {"millis": 10**3, "micros": 10**6, "nanos": 10**9}
 _FROM_TEXT: Mapping[str, Callable[[str], object]] = {
-    "date": date.fromisoformat, "time-millis": time.fromisoformat,
+    "date": date.fromisoformat,
+    "time-millis": time.fromisoformat,
     "time-micros": time.fromisoformat,
-}  # fmt: skip
+}
 _RECORDS = ("record", "error")
 _LAST_RESORTS = ("double", "float", "null")
 """Branches that lose precision, or whose error would say the least."""

@@ -10,10 +10,12 @@ _TOKEN = re.compile(
     re.DOTALL,
 )
 _LOGICAL_TYPES: Mapping[str, tuple[str, str]] = {
-    "date": ("int", "date"), "time_ms": ("int", "time-millis"), "uuid": ("string", "uuid"),
+    "date": ("int", "date"),
+    "time_ms": ("int", "time-millis"),
+    "uuid": ("string", "uuid"),
     "timestamp_ms": ("long", "timestamp-millis"),
     "local_timestamp_ms": ("long", "local-timestamp-millis"),
-}  # fmt: skip
+}
 
 
 def parse_idl(text: str) -> dict[str, Any]:

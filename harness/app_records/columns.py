@@ -14,9 +14,15 @@ from harness.core.support.input_limits import MAX_NESTING
 MAX_FIELDS = 300
 """An object with more is a map, and stays JSON text. So does what is nested too deeply."""
 _TYPES: Mapping[type, str] = {
-    type(None): "null", bool: "boolean", int: "long", float: "double", Decimal: "double",
-    bytes: "binary", datetime: "timestamp", date: "date",
-}  # fmt: skip
+    type(None): "null",
+    bool: "boolean",
+    int: "long",
+    float: "double",
+    Decimal: "double",
+    bytes: "binary",
+    datetime: "timestamp",
+    date: "date",
+}
 _CONTROL = re.compile("[\\x00-\\x08\\x0e-\\x1f\ufffd]")
 INTEGER = re.compile(rb"-?(0|[1-9]\d{0,17})")
 NUMBER = re.compile(rb"-?(0|[1-9]\d*)\.\d+([eE][+-]?\d+)?|-?\d[eE][+-]\d+|%b" % INTEGER.pattern)

@@ -129,9 +129,11 @@ class DumpReader:
         if has_header and rest and all(_TYPE.fullmatch(n.strip('"')) for n in rest[0][1] or [""]):
             _refuse("The second line of the dump has types, and not values", rest[0][0])
         return TextFormat(
-            dialect=dialect, names=unique_names(map(str.strip, first)) if has_header else names,
-            header=line if has_header else None, has_footer=bool(footers),
-        )  # fmt: skip
+            dialect=dialect,
+            names=unique_names(map(str.strip, first)) if has_header else names,
+            header=line if has_header else None,
+            has_footer=bool(footers),
+        )
 
     def _is_header(self, cells: list[str], positions: list[str]) -> bool:
         """A row of words may be data too. Queries that read c1, c2, … and none of them say so."""

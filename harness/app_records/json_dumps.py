@@ -12,10 +12,14 @@ from harness.app_records.bulk_dumps import Bulk, json_lines
 from harness.app_records.rows import Decoded, json_documents, plain, stored
 
 _EXTENDED: Mapping[str, Callable[[Any], object]] = {
-    "$numberInt": int, "$numberLong": int, "$numberDouble": float, "$numberDecimal": float,
-    "$oid": str, "$uuid": str,
+    "$numberInt": int,
+    "$numberLong": int,
+    "$numberDouble": float,
+    "$numberDecimal": float,
+    "$oid": str,
+    "$uuid": str,
     "$date": lambda at: at if isinstance(at, str) else datetime.fromtimestamp(at / 1000, UTC),
-}  # fmt: skip
+}
 """MongoDB's Extended JSON writes these values as objects with one field."""
 _ODD_SPACE = re.compile(r"\n[ \r]*[^\S \r\n]|\A[ \r]*[^\S \r\n]")
 """Other white space than that of the bulk reader, at the start of a line."""

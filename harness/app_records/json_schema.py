@@ -195,9 +195,11 @@ def load(path: Path, text: str, name: str) -> Schema:
     """Some projects keep Avro schemas in .json files."""
     try:
         document = parse_json(text)
-        if not isinstance(document, dict) or document.get("type") in _AVRO_TYPES or (
-            "protocol" in document and "types" in document
-        ):  # fmt: skip
+        if (
+            not isinstance(document, dict)
+            or document.get("type") in _AVRO_TYPES
+            or ("protocol" in document and "types" in document)
+        ):
             return avro.load(path, text, name)
         pointer, written = _pointer(document, path, name), json.dumps(document)
         files = _Files(document, path)

@@ -182,10 +182,11 @@ def load(path: Path, text: str, name: str) -> ProtobufSchema:
         if (file := folder / f.name).is_file()
     }
     source = Source(
-        kind="PROTOBUF", texts=[text, b64encode(files[-1].SerializeToString()).decode()],
+        kind="PROTOBUF",
+        texts=[text, b64encode(files[-1].SerializeToString()).decode()],
         imports=texts,
         position=SchemaId("PROTOBUF", 0, None, indexes[chosen[0]]).id_to_bytes()[PREFIX_BYTES:],
-    )  # fmt: skip
+    )
     return ProtobufSchema(chosen[0], path, source)
 
 
@@ -207,11 +208,21 @@ def _compile(path: Path, text: str, folders: list[Path]) -> Any:  # noqa: ANN401
         own.write_text(text, encoding="utf-8")
         given.write_bytes(confluent.SerializeToString())
         result = subprocess.run(  # noqa: S603 (protoc reports errors only on stderr)
-            [sys.executable, "-m", f"{grpc_tools.__name__}.protoc", "--include_imports",
-             f"--descriptor_set_in={given}", f"--descriptor_set_out={compiled}",
-             *(f"-I{each}" for each in (folder, *folders, f"google={_GOOGLE_IMPORTS}")), str(own)],
-            capture_output=True, text=True, errors="replace", check=False,
-        )  # fmt: skip
+            [
+                sys.executable,
+                "-m",
+                f"{grpc_tools.__name__}.protoc",
+                "--include_imports",
+                f"--descriptor_set_in={given}",
+                f"--descriptor_set_out={compiled}",
+                *(f"-I{each}" for each in (folder, *folders, f"google={_GOOGLE_IMPORTS}")),
+                str(own),
+            ],
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+        )
         if not result.returncode:
             return descriptor_pb2.FileDescriptorSet.FromString(compiled.read_bytes()).file
     if missing := _NOT_FOUND.search(result.stderr):

@@ -95,9 +95,11 @@ class Registry:
             import tenacity
 
             self._decoders[schema_id] = tenacity.Retrying(
-                retry=tenacity.retry_if_exception_type(ClusterBroken), wait=tenacity.wait_fixed(1),
-                stop=tenacity.stop_after_delay(_RETRY_S), reraise=True,
-            )(self._decoder, schema_id)  # fmt: skip
+                retry=tenacity.retry_if_exception_type(ClusterBroken),
+                wait=tenacity.wait_fixed(1),
+                stop=tenacity.stop_after_delay(_RETRY_S),
+                reraise=True,
+            )(self._decoder, schema_id)
         if decoder := self._decoders[schema_id]:
             return decoder(content[PREFIX_BYTES:])
         if is_key:

@@ -61,9 +61,12 @@ class Agent(ABC):
         content = bytearray()
         while True:
             part = self.ask(
-                "read", container_pid=container_pid, path=path,
-                offset=offset + len(content), limit=_CHUNK_BYTES,
-            )  # fmt: skip
+                "read",
+                container_pid=container_pid,
+                path=path,
+                offset=offset + len(content),
+                limit=_CHUNK_BYTES,
+            )
             data = base64.b64decode(part["base64"])
             content += data
             if len(data) < _CHUNK_BYTES:
@@ -83,9 +86,11 @@ class Agent(ABC):
         asked_ns = time.monotonic_ns()
         clock = self.ask("clock")
         return ClockSample(
-            asked_ns=asked_ns, answered_ns=time.monotonic_ns(), host_ns=clock["wall_ns"],
+            asked_ns=asked_ns,
+            answered_ns=time.monotonic_ns(),
+            host_ns=clock["wall_ns"],
             monotonic_ns=clock.get("at_ns"),
-        )  # fmt: skip
+        )
 
     def heal_all(self) -> list[str]:
         """Heal all leases and return one line per undone action."""

@@ -49,9 +49,11 @@ class Gateway:
     ) -> None:
         self.brokers, self.bootstrap = tuple(brokers.values()), access.bootstrap
         settings = {
-            "definitions": str(definitions_file()), "brokers": list(brokers.items()),
-            "security": access.security(), "tunnel": tunnel,
-        }  # fmt: skip
+            "definitions": str(definitions_file()),
+            "brokers": list(brokers.items()),
+            "security": access.security(),
+            "tunnel": tunnel,
+        }
         self._files = ExitStack()
         self._folder = self._files.enter_context(owned_folder("gateway"))
         self._child = ChildProcess([sys.executable, "-m", program])
@@ -79,8 +81,10 @@ class Gateway:
         """
         arguments = {
             "names": names and {**asdict(names), "is_restricted": is_restricted},
-            "has_aliases": has_aliases, "adds_tls": adds_tls, "first_port": first_port,
-        }  # fmt: skip
+            "has_aliases": has_aliases,
+            "adds_tls": adds_tls,
+            "first_port": first_port,
+        }
         reply = self.ask(["open", None, arguments])
         bootstrap = ",".join(f"{_LOOPBACK}:{port}" for *_, port in reply["listeners"])
         number, properties = reply["entrance"], self._properties

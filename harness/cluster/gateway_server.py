@@ -61,18 +61,24 @@ class _Server:
     ) -> Reply:
         context, authority = self._added_tls if adds_tls else (self._to_clients, self.authority)
         entrance = Entrance(
-            self._codec, self._brokers, self._dial, context,
-            names=names_for(**names) if names else None, has_aliases=has_aliases,
-        )  # fmt: skip
+            self._codec,
+            self._brokers,
+            self._dial,
+            context,
+            names=names_for(**names) if names else None,
+            has_aliases=has_aliases,
+        )
         self._entrances.append(entrance)
         number = len(self._entrances) - 1
         return {"entrance": number, "authority": authority, **entrance.listen(first_port)}
 
     async def _dial(self, end: End, node: int, address: Address) -> None:
         connect = partial(
-            asyncio.get_running_loop().create_connection, lambda: end, ssl=self._to_brokers,
+            asyncio.get_running_loop().create_connection,
+            lambda: end,
+            ssl=self._to_brokers,
             server_hostname=address[0] if self._to_brokers else None,
-        )  # fmt: skip
+        )
         if self._tunnel:
             await connect(sock=await self._tunnel(node))
         else:

@@ -172,9 +172,12 @@ class KafkaCluster(Processes, Links, ClusterMetadata, ABC):
                     closing(Gateway(addresses, self.access))
                 )
                 entrance = gateway.open(
-                    self._names, is_restricted=True, has_aliases=has_aliases,
-                    adds_tls=self._adds_tls, first_port=self.spec.gateway_port,
-                )  # fmt: skip
+                    self._names,
+                    is_restricted=True,
+                    has_aliases=has_aliases,
+                    adds_tls=self._adds_tls,
+                    first_port=self.spec.gateway_port,
+                )
                 stack.pop_all()
             self._entrances.append(entrance)
         return self._entrances[0]

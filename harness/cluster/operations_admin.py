@@ -130,10 +130,14 @@ class OperationsAdmin(ChangeAdmin):
         partitions = [key for key in known if key[0] in self._state.created]
         addresses = list(self.addresses().values())
         tenant = Tenant(
-            name=name, addresses=addresses, security=self._access.security(), random=random,
-            partitions=sorted(partitions), kafka=self._spec.kafka,
+            name=name,
+            addresses=addresses,
+            security=self._access.security(),
+            random=random,
+            partitions=sorted(partitions),
+            kafka=self._spec.kafka,
             has_share_groups=(SHARE_TOPIC, 0) in known,
-        )  # fmt: skip
+        )
         if not (partitions and addresses):
             return {}
         self._probes = self._probes or self._new_probes(name, sorted(partitions))
@@ -149,12 +153,14 @@ class OperationsAdmin(ChangeAdmin):
         topic = partitions[0][0]
         return [
             CommitProbe(
-                group=f"{name}-checked-{number}", topic=topic, security=self._access.security(),
+                group=f"{name}-checked-{number}",
+                topic=topic,
+                security=self._access.security(),
                 partitions=[partition for of, partition in partitions if of == topic][:2],
                 record=self._record_commit,
             )
             for number in range(_PROBES)
-        ]  # fmt: skip
+        ]
 
     def _record_commit(self, commit: ProbedCommit) -> None:
         with self._recording:

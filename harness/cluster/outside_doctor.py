@@ -58,9 +58,12 @@ def diagnose(access: Access, readable: Sequence[str]) -> Iterator[CheckResult]:
                 yield _acl_result(grants, access)
     except OSError as error:
         yield CheckResult(
-            name="ACL", ok=False, detail=f"not checked on {brokers[0][0]}:{brokers[0][1]}: {error}",
-            cost="a run may lack a right", remedy="as described above",
-        )  # fmt: skip
+            name="ACL",
+            ok=False,
+            detail=f"not checked on {brokers[0][0]}:{brokers[0][1]}: {error}",
+            cost="a run may lack a right",
+            remedy="as described above",
+        )
 
 
 def sample_topic(brokers: int) -> TopicSpec:

@@ -7,9 +7,18 @@ from typing import Any, Literal
 from harness.core.view import Partition
 
 Kind = Literal[
-    "replicas", "cancelled", "leader", "partitions", "topic_config", "broker_config", "feature",
-    "broker", "topic", "log_dir", "voter",
-]  # fmt: skip
+    "replicas",
+    "cancelled",
+    "leader",
+    "partitions",
+    "topic_config",
+    "broker_config",
+    "feature",
+    "broker",
+    "topic",
+    "log_dir",
+    "voter",
+]
 Value = tuple[int, ...] | str | None
 Subject = tuple[str, str, int | None, int | None, str]
 """What a change applies to. A later change of the same subject replaces it."""

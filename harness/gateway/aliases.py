@@ -26,14 +26,24 @@ GROUPS, TRANSACTIONS = ("(groups)", 1), ("(transactions)", 2)
 
 _TO_COORDINATOR = {
     **dict.fromkeys(
-        ("JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", "OffsetCommit", "OffsetFetch",
-         "TxnOffsetCommit", "ConsumerGroupHeartbeat", "ShareGroupHeartbeat",
-         "StreamsGroupHeartbeat"), GROUPS,
+        (
+            "JoinGroup",
+            "SyncGroup",
+            "Heartbeat",
+            "LeaveGroup",
+            "OffsetCommit",
+            "OffsetFetch",
+            "TxnOffsetCommit",
+            "ConsumerGroupHeartbeat",
+            "ShareGroupHeartbeat",
+            "StreamsGroupHeartbeat",
+        ),
+        GROUPS,
     ),
     **dict.fromkeys(
         ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"), TRANSACTIONS
     ),
-}  # fmt: skip
+}
 _READS = ("Fetch", "ListOffsets", "OffsetForLeaderEpoch")
 _LEADERLESS, _NOT_LEADER, _NOT_COORDINATOR = 5, 6, 16
 _BROKER_RESOURCE = 4
@@ -144,9 +154,14 @@ class Aliases:
         offset, records = self.ends.get(role, 0), Batch.of(batch).records
         self.ends[role] = offset + records
         facts["dropped"].append(
-            {"topic": role[0], "partition": role[1], "offset": offset, "records": records,
-             "at_ns": time.monotonic_ns()}
-        )  # fmt: skip
+            {
+                "topic": role[0],
+                "partition": role[1],
+                "offset": offset,
+                "records": records,
+                "at_ns": time.monotonic_ns(),
+            }
+        )
         return {"ErrorCode": 0, "BaseOffset": offset, "LogStartOffset": 0}
 
     def to_broker(self, api: str, body: Message, route: Route) -> None:

@@ -70,16 +70,18 @@ def _settings(request: Request) -> dict[str, object]:
         case "Produce":
             batch = next((Batch.of(each) for _, _, each in partitions(body)), None)
             return {
-                "transactional_id": body.get("TransactionalId"), "acks": body["Acks"],
+                "transactional_id": body.get("TransactionalId"),
+                "acks": body["Acks"],
                 "idempotence": batch and batch.producer_id >= 0,
-            }  # fmt: skip
+            }
         case "Fetch":
             return {"isolation": body.get("IsolationLevel", 0)}
         case "JoinGroup":
             return {
-                "group": body["GroupId"], "session_timeout_ms": body["SessionTimeoutMs"],
+                "group": body["GroupId"],
+                "session_timeout_ms": body["SessionTimeoutMs"],
                 "assignor": next((each["Name"] for each in body["Protocols"]), None),
-            }  # fmt: skip
+            }
         case "OffsetCommit" | "Heartbeat" | "SyncGroup" | "ConsumerGroupHeartbeat":
             return {"group": body["GroupId"]}
         case "ShareGroupHeartbeat" | "StreamsGroupHeartbeat":

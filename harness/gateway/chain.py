@@ -59,13 +59,18 @@ class Chain:
             # The aliases can have only one failover at a time.
             self._stop(lambda rule: rule.settings.effect == "failover")
         own = {
-            "senders": f"^{re.escape(request.client_id)}$", "api_key": request.api_key, "limit": 1,
-            "cells": self._rule.settings.cells, "seed": self._rule.settings.seed + len(self._armed),
-        }  # fmt: skip
+            "senders": f"^{re.escape(request.client_id)}$",
+            "api_key": request.api_key,
+            "limit": 1,
+            "cells": self._rule.settings.cells,
+            "seed": self._rule.settings.seed + len(self._armed),
+        }
         entry = {
-            "node": route[0], "client_id": request.client_id, "api_key": request.api_key,
+            "node": route[0],
+            "client_id": request.client_id,
+            "api_key": request.api_key,
             "hit_ns": time.monotonic_ns(),
-        }  # fmt: skip
+        }
         armed = self._arm({**own, **link.settings}, route)
         entry["hits"] = armed.hits
         self._armed.append((armed, entry))

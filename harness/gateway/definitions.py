@@ -95,13 +95,16 @@ class Definitions:
             kind = entry["type"].removeprefix("[]")
             inner = entry.get("fields", common.get(kind))
             return Field(
-                name=entry["name"], type=kind, is_array=kind != entry["type"],
+                name=entry["name"],
+                type=kind,
+                is_array=kind != entry["type"],
                 is_nullable=applies("nullableVersions"),
                 is_flexible=is_flexible and applies("flexibleVersions", "0+"),
                 tag=int(entry["tag"]) if applies("taggedVersions") else None,
-                default=str(entry.get("default", "")).lower(), entity=entry.get("entityType", ""),
+                default=str(entry.get("default", "")).lower(),
+                entity=entry.get("entityType", ""),
                 fields=None if inner is None else fields_of(inner),
-            )  # fmt: skip
+            )
 
         fields = fields_of(definition["fields"])
         return Field(name=definition["name"], type="", is_flexible=is_flexible, fields=fields)

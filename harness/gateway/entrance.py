@@ -41,9 +41,12 @@ class Entrance(Proxy):
         aliases = Aliases(ids=NodeIds(brokers), brokers=len(brokers))
         self._aliases = aliases if has_aliases else None
         self._view = View(
-            codec=codec, brokers=dict(brokers), listener=self._listener, names=names,
+            codec=codec,
+            brokers=dict(brokers),
+            listener=self._listener,
+            names=names,
             aliases=self._aliases,
-        )  # fmt: skip
+        )
         super().__init__(Shared(codec, self._view), tls)
         self._dial = dial
         self._ports: dict[Route, int] = {}

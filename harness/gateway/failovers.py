@@ -35,10 +35,14 @@ class Failover:
         self._random = Random(rule.settings.seed)  # noqa: S311 (seeded, not a secret)
         self._victim = self._choose(rule.settings.victim, connected or ALIASES)
         begin = {
-            "outage": self._crash, "restart": self._shut_down, "deposed": self._isolate,
-            "moves": self._move, "move": self._give_roles_away, "blackout": self._close_all,
+            "outage": self._crash,
+            "restart": self._shut_down,
+            "deposed": self._isolate,
+            "moves": self._move,
+            "move": self._give_roles_away,
+            "blackout": self._close_all,
             "offline": self._take_offline,
-        }[rule.settings.how]  # fmt: skip
+        }[rule.settings.how]
         rule.facts |= {"is_elected": False, "writes": 0, "dropped": []}
         rule.pending[self], rule.chooses, aliases.rule = self._end, self._awaits_followers, rule
         begin()

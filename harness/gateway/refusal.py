@@ -10,18 +10,32 @@ ABSENT = 1 << 30
 """No partition has so high an index."""
 
 _IDENTIFYING = (
-    "Index", "PartitionIndex", "Partition", "Key", "GroupId", "AcknowledgeErrorCode",
-    "ReplicaNodes", "IsrNodes", "OfflineReplicas",
-)  # fmt: skip
+    "Index",
+    "PartitionIndex",
+    "Partition",
+    "Key",
+    "GroupId",
+    "AcknowledgeErrorCode",
+    "ReplicaNodes",
+    "IsrNodes",
+    "OfflineReplicas",
+)
 _WITH_ERROR = {
     "BaseOffset": -1, "HighWatermark": -1, "CommittedOffset": -1, "LeaderId": -1, "NodeId": -1,
     "Port": -1, "ProducerEpoch": -1, "ErrorMessage": None,
 }  # fmt: skip
 """The values beside an error, where they are not the defaults of the definitions."""
 _OF_PARTITIONS = (
-    "Produce", "Fetch", "ListOffsets", "Metadata", "OffsetCommit", "OffsetFetch",
-    "OffsetForLeaderEpoch", "AddPartitionsToTxn", "TxnOffsetCommit",
-)  # fmt: skip
+    "Produce",
+    "Fetch",
+    "ListOffsets",
+    "Metadata",
+    "OffsetCommit",
+    "OffsetFetch",
+    "OffsetForLeaderEpoch",
+    "AddPartitionsToTxn",
+    "TxnOffsetCommit",
+)
 
 
 def fail(structure: Message, code: int) -> None:

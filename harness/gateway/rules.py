@@ -108,9 +108,10 @@ class Rule:
         self._start_s = time.monotonic() + self.settings.start_ms / 1000
         if self.settings.effect == "sweep":
             self.sweep = Sweep(
-                self.settings.cells, has_own_ids=bool(self.settings.senders),
+                self.settings.cells,
+                has_own_ids=bool(self.settings.senders),
                 pick=self._random if self.settings.limit else None,
-            )  # fmt: skip
+            )
 
     def covers(self, route: Route) -> bool:
         if self.nodes is None:

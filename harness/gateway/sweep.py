@@ -102,9 +102,12 @@ class Sweep:
         return [n for n, cell in self._left.items() if any(cell.fits(*s) for s in self._seen)]
 
     def take(
-        self, request: Request, connection: object, opened_ns: int,
+        self,
+        request: Request,
+        connection: object,
+        opened_ns: int,
         record: Callable[[], dict[str, Any]],
-    ) -> Change | None:  # fmt: skip
+    ) -> Change | None:
         """Return the change if a request gets an error. `record` journals its hit."""
         number, batches = None, list(_batches(request))
         lost = {key[2:]: self._forgotten[key] for key, _ in batches if key in self._forgotten}
@@ -120,9 +123,13 @@ class Sweep:
             cell = self._left[number]
             self._left = {number: cell} if self._is_single else self._left
         turn = Turn(
-            cell=cell, number=number, request=request, connection=connection, record=record,
+            cell=cell,
+            number=number,
+            request=request,
+            connection=connection,
+            record=record,
             busy_until_s=time.monotonic() + _PATIENCE_S,
-        )  # fmt: skip
+        )
         if number is not None:
             self._open.append(turn)
             # A leader without a producer's state accepts sequence 0, so a client may retry that.

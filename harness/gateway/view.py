@@ -14,10 +14,14 @@ from harness.gateway.rules import Route
 Address = tuple[str, int]
 
 WITH_BROKERS = {
-    "Metadata": "Brokers", "DescribeCluster": "Brokers", "FindCoordinator": "Coordinators",
-    "Produce": "NodeEndpoints", "Fetch": "NodeEndpoints", "ShareFetch": "NodeEndpoints",
+    "Metadata": "Brokers",
+    "DescribeCluster": "Brokers",
+    "FindCoordinator": "Coordinators",
+    "Produce": "NodeEndpoints",
+    "Fetch": "NodeEndpoints",
+    "ShareFetch": "NodeEndpoints",
     "ShareAcknowledge": "NodeEndpoints",
-}  # fmt: skip
+}
 """The field of each response that has addresses of brokers. Those of new leaders are KIP-951's."""
 
 _UNSUPPORTED_VERSION = 35

@@ -8,19 +8,29 @@ _PLACE = (("topic", pa.string()), ("partition", pa.int32()))
 
 RECORDS = pa.schema(
     [
-        *_PLACE, ("side", pa.string()), ("offset", pa.int64()), ("id", pa.int64()),
-        ("content", pa.int64()), ("timestamp_ms", pa.int64()), ("is_committed", pa.bool_()),
+        *_PLACE,
+        ("side", pa.string()),
+        ("offset", pa.int64()),
+        ("id", pa.int64()),
+        ("content", pa.int64()),
+        ("timestamp_ms", pa.int64()),
+        ("is_committed", pa.bool_()),
     ]
-)  # fmt: skip
+)
 """A record of the "source" or the "target". `id` is a digest of its value, which is unique, and
 `content` one of its key, headers and timestamp."""
 
 OFFSETS = pa.schema(
     [
-        *_PLACE, ("kind", pa.string()), ("group", pa.string()), ("upstream", pa.int64()),
-        ("downstream", pa.int64()), ("timestamp_ms", pa.int64()), ("position", pa.int64()),
+        *_PLACE,
+        ("kind", pa.string()),
+        ("group", pa.string()),
+        ("upstream", pa.int64()),
+        ("downstream", pa.int64()),
+        ("timestamp_ms", pa.int64()),
+        ("position", pa.int64()),
     ]
-)  # fmt: skip
+)
 """An offset of the source, and its translation in the target.
 
 Only a sync has a `position`, its place in the order of its topic. The `kind` is one of these:

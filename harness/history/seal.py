@@ -262,8 +262,10 @@ class _Sealing:
         have been attempted.
         """
         in_doubt = {
-            "type": str(OpType.INFO), "complete_ns": self._last_ns, "error": NO_OUTCOME,
-        }  # fmt: skip
+            "type": str(OpType.INFO),
+            "complete_ns": self._last_ns,
+            "error": NO_OUTCOME,
+        }
         missing = self._done.missing(self._reserved if self._used is None else self._used)
         for begin in range(0, len(missing), _INFO_ROWS):
             ops = missing[begin : begin + _INFO_ROWS]

@@ -54,9 +54,14 @@ def state_batches(partition: int, values: pa.Array, ids: pa.Array) -> list[pa.Re
     """Return rows without a key or a time, whose offsets count from 0."""
     size = len(values)
     columns = [
-        pa.repeat(partition, size), pa.array(np.arange(size)), pa.nulls(size), pa.nulls(size),
-        values, ids, pa.array(np.zeros(size, bool)),
-    ]  # fmt: skip
+        pa.repeat(partition, size),
+        pa.array(np.arange(size)),
+        pa.nulls(size),
+        pa.nulls(size),
+        values,
+        ids,
+        pa.array(np.zeros(size, bool)),
+    ]
     batches: list[pa.RecordBatch] = (
         pa.table(columns, TABLE_SCHEMA.names).cast(TABLE_SCHEMA).to_batches()
     )

@@ -62,8 +62,12 @@ def _inspect(program: Path) -> Java | None:
     try:
         process = subprocess.run(  # noqa: S603  (the path is not untrusted input)
             [str(program), "-XshowSettings:properties", "-version"],
-            capture_output=True, text=True, errors="replace", timeout=_START_S, check=False,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=_START_S,
+            check=False,
+        )
     except (OSError, subprocess.TimeoutExpired):
         return None
     output = process.stderr + process.stdout

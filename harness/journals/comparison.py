@@ -72,10 +72,13 @@ class Response:
         if not self.expected:
             return f"{flag} gives no row for {inputs:,} inputs, so the run would prove nothing."
         if self.rounded:
-            return "\n  ".join([
-                "Without any fault, rows differ by no more than rounding.",
-                *row_lines(self.rounded), ROUNDING_FIX,
-            ])  # fmt: skip
+            return "\n  ".join(
+                [
+                    "Without any fault, rows differ by no more than rounding.",
+                    *row_lines(self.rounded),
+                    ROUNDING_FIX,
+                ]
+            )
         if not self.count:
             return ""
         if unreadable := [row for row in self.rows if row["kind"] == UNREADABLE]:
@@ -84,13 +87,16 @@ class Response:
                 f"queries read its fields: {visible(unreadable[0]['actual'])}\n  If the output "
                 "mixes formats on purpose, read the fields with get_json_object(value, '$.name')."
             )
-        return "\n".join([
-            f"Without any fault, {self.count:,} rows differ from the {self.expected:,} that {flag} "
-            f"gives for {inputs:,} inputs. The queries do not describe this program.",
-            *(f"  {line}" for line in (*row_lines(self.rows), *map(str.strip, nothing))),
-            *(f"  {line}" for line in self.warnings),
-            *(f"  {line}" for line in self._hints(spec)),
-        ])  # fmt: skip
+        return "\n".join(
+            [
+                f"Without any fault, {self.count:,} rows differ from the "
+                f"{self.expected:,} that {flag} "
+                f"gives for {inputs:,} inputs. The queries do not describe this program.",
+                *(f"  {line}" for line in (*row_lines(self.rows), *map(str.strip, nothing))),
+                *(f"  {line}" for line in self.warnings),
+                *(f"  {line}" for line in self._hints(spec)),
+            ]
+        )
 
     def _hints(self, spec: AppSpec) -> Iterator[str]:
         kinds, expect = {row["kind"] for row in self.rows}, (spec.queries or Queries()).expect

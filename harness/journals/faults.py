@@ -208,9 +208,15 @@ def _fault(fault_id: str, events: Mapping[str, FaultEvent]) -> RecordedFault:
         return fault
     reason = errors["skipped"]
     return replace(
-        fault, ordered_victims=(), traits=FaultTraits(), is_decided=False, decided_ns=0, end_ns=0,
-        error=f"it changed nothing and was skipped. {reason}", skip_reason=reason,
-    )  # fmt: skip
+        fault,
+        ordered_victims=(),
+        traits=FaultTraits(),
+        is_decided=False,
+        decided_ns=0,
+        end_ns=0,
+        error=f"it changed nothing and was skipped. {reason}",
+        skip_reason=reason,
+    )
 
 
 def by_decision(faults: Iterable[RecordedFault]) -> list[RecordedFault]:

@@ -128,7 +128,15 @@ class GroupCounts(GroupEvent):
 MEMBERS = LinesFile[GroupEvent](
     "members.jsonl",
     "a group event",
-    (MoveDecided, MoveMade, MoveSeen, MoveSettled, MoveFailed, GroupReported, GroupAwaited,
-     GroupCounts),
+    (
+        MoveDecided,
+        MoveMade,
+        MoveSeen,
+        MoveSettled,
+        MoveFailed,
+        GroupReported,
+        GroupAwaited,
+        GroupCounts,
+    ),
     tag="event",
-)  # fmt: skip
+)

@@ -101,9 +101,11 @@ class ChangeHistory:
                 is_pending=bool(line["reading"]["is_pending"]),
             )
             check = Check(
-                time_ns=time_ns, reading=reading, healthy_s=float(line["healthy_s"]),
+                time_ns=time_ns,
+                reading=reading,
+                healthy_s=float(line["healthy_s"]),
                 is_final=bool(line["is_final"]),
-            )  # fmt: skip
+            )
             requested.checks.append(check)
         else:
             requested.response, requested.responded_ns = line["event"], time_ns

@@ -152,10 +152,18 @@ class ReplicaStatesFile:
                     own.pop()
                 own.append(
                     ReplicaState(
-                        self._broker, first_ns, last_ns, start, end, watermark, epoch, version,
-                        min_isr, _members(isr),
+                        self._broker,
+                        first_ns,
+                        last_ns,
+                        start,
+                        end,
+                        watermark,
+                        epoch,
+                        version,
+                        min_isr,
+                        _members(isr),
                     )
-                )  # fmt: skip
+                )
             case ["D", _, time_ns, end_offset, last_epoch, *parts]:
                 count, log = len(DERIVED_PARTS), (int(time_ns), int(end_offset), int(last_epoch))
                 expiry_ns = int(parts[count]) if parts[count:] else FOR_EVER_NS

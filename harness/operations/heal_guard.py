@@ -52,9 +52,13 @@ def main() -> None:
         return
     for _ in range(_TRIES):
         result = subprocess.run(  # noqa: S603 (the user's command)
-            request["command"], env={**os.environ, **request["variables"]}, check=False,
-            stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+            request["command"],
+            env={**os.environ, **request["variables"]},
+            check=False,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
         if result.returncode == 0:
             return
         pause(_RETRY_S)

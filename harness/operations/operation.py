@@ -332,9 +332,12 @@ class OperationRun:
     ) -> None:
         client, host = self.cluster.operations, self.host
         check_changes(
-            client, changes, patience=host.patience(extra_s=_CONCLUDE_S), stop=host.stop,
+            client,
+            changes,
+            patience=host.patience(extra_s=_CONCLUDE_S),
+            stop=host.stop,
             timeout_s=timeout_s,
-        )  # fmt: skip
+        )
         self._raise_if_stopped()
 
     def _raise_if_stopped(self) -> None:

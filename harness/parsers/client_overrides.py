@@ -111,9 +111,12 @@ _ALIASES = {
     "compression.codec": "compression.type",
 }
 _RESET_ALIASES = {
-    "smallest": "earliest", "beginning": "earliest", "largest": "latest", "end": "latest",
+    "smallest": "earliest",
+    "beginning": "earliest",
+    "largest": "latest",
+    "end": "latest",
     "none": "error",
-}  # fmt: skip
+}
 _REJECTED = {
     r"security\..*|sasl\..*|ssl\..*|enable\.ssl\..*": "use --client-config or --security",
     r"bootstrap\.servers|metadata\.broker\.list": "use --bootstrap or --compose",

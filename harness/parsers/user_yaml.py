@@ -20,9 +20,12 @@ from harness.core.support.input_limits import (
 from harness.core.support.user_text import text_of
 
 _PLAIN = {
-    "null": "null|~|", "bool": "(?i)true|false", "int": r"-?(0|[1-9]\d*)",
-    "float": r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?", "merge": "<<",
-}  # fmt: skip
+    "null": "null|~|",
+    "bool": "(?i)true|false",
+    "int": r"-?(0|[1-9]\d*)",
+    "float": r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?",
+    "merge": "<<",
+}
 
 
 @dataclass(slots=True)

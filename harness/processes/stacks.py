@@ -20,9 +20,15 @@ _QUIET_S = 0.3
 _GDB_S = 45.0
 # gdb must download and execute nothing, and an argument of a function can be a password.
 _GDB_FLAGS = (
-    "-nx", "-batch", "-iex", "set auto-load off", "-iex", "set print frame-arguments none",
-    "-ex", "thread apply all backtrace 40",
-)  # fmt: skip
+    "-nx",
+    "-batch",
+    "-iex",
+    "set auto-load off",
+    "-iex",
+    "set print frame-arguments none",
+    "-ex",
+    "thread apply all backtrace 40",
+)
 _ATTACHING: defaultdict[int, threading.Lock] = defaultdict(threading.Lock)
 """By pid. Only one debugger can attach to a process."""
 

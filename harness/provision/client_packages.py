@@ -82,13 +82,19 @@ def ensure_client_package(library: ClientLibrary, *, say: Say) -> Path:
         # A killed process may have left a partial download.
         shutil.rmtree(draft, ignore_errors=True)
         run_logged(
-            [*python_packages.pip("install"), "--no-deps", python_packages.WHEELS_ONLY,
-             "--target", str(draft), f"{_PACKAGE}=={library.version}"],
+            [
+                *python_packages.pip("install"),
+                "--no-deps",
+                python_packages.WHEELS_ONLY,
+                "--target",
+                str(draft),
+                f"{_PACKAGE}=={library.version}",
+            ],
             log=cache_folder() / f"build-{folder.name}.log",
             timeout_s=_INSTALL_S,
             what=what,
             say=say,
-        )  # fmt: skip
+        )
         draft.rename(folder)
     return folder
 

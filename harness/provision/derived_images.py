@@ -35,8 +35,11 @@ def ensure_cluster_image(spec: ClusterSpec, *, say: Say) -> str:
         return image
     new, new_image = list(images)[-1], upgraded[0] if upgraded else image
     arguments = {
-        "OLD_IMAGE": image, "OLD_VERSION": spec.kafka, "NEW_IMAGE": new_image, "NEW_VERSION": new,
-    }  # fmt: skip
+        "OLD_IMAGE": image,
+        "OLD_VERSION": spec.kafka,
+        "NEW_IMAGE": new_image,
+        "NEW_VERSION": new,
+    }
     tag = _tag("upgrade", f"{spec.kafka}-to-{new}", image, new_image)
     what = f"the image for the upgrade from Kafka {spec.kafka} to {new}"
     return ensure_image(tag, "upgrade", arguments, what, say)
@@ -80,9 +83,13 @@ def _ensure_patched_image(kafka: str, broker_image: str, patch: KafkaPatch, say:
         )
     what = f"the broker image of Kafka {kafka} with the patch {patch.path}"
     return ensure_image(
-        tag, "patch", {"BROKER": broker_image}, what, say,
+        tag,
+        "patch",
+        {"BROKER": broker_image},
+        what,
+        say,
         lambda context: patch.copy_to(context / "patch.jar"),
-    )  # fmt: skip
+    )
 
 
 def _ensure_tiered_image(kafka: str, broker_image: str, say: Say) -> str:

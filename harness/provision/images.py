@@ -191,12 +191,22 @@ def kafka_versions(say: Say) -> list[str]:
     artifacts = (*_BROKERS, _TOOLS)
     say(f"Querying Maven for the versions of Kafka (at most {_LIST_S} s).")
     lines = run_checked(
-        ["docker", "run", "--rm", "--network", "host", "--label", "kafka-chaos=1",
-         "--label", f"kafka-chaos.owner={owner()}", tag,
-         *(f"{_GROUP}:{artifact}" for artifact in artifacts)],
+        [
+            "docker",
+            "run",
+            "--rm",
+            "--network",
+            "host",
+            "--label",
+            "kafka-chaos=1",
+            "--label",
+            f"kafka-chaos.owner={owner()}",
+            tag,
+            *(f"{_GROUP}:{artifact}" for artifact in artifacts),
+        ],
         timeout_s=_LIST_S,
         purpose="query Maven for the versions of Kafka; check the network and its proxy",
-    ).splitlines()  # fmt: skip
+    ).splitlines()
     published: dict[str, list[str]] = {artifact: [] for artifact in artifacts}
     for line in lines:
         artifact, _, version = line.partition(" ")
@@ -257,20 +267,40 @@ def _debootstrap(tag: str, say: Say) -> None:
         archive = Path(root).with_suffix(".tar")
         try:
             run_checked(
-                ["tar", "--create", "--file", str(archive), "--directory", root,
-                 "--exclude=./dev/*", "--exclude=./proc/*", "--exclude=./sys/*",
-                 "--exclude=./var/cache/apt/*", "--exclude=./var/lib/apt/lists/*",
-                 "--exclude=./usr/share/doc/*", "--exclude=./usr/share/man/*",
-                 "--exclude=./usr/share/locale/*", "."],
+                [
+                    "tar",
+                    "--create",
+                    "--file",
+                    str(archive),
+                    "--directory",
+                    root,
+                    "--exclude=./dev/*",
+                    "--exclude=./proc/*",
+                    "--exclude=./sys/*",
+                    "--exclude=./var/cache/apt/*",
+                    "--exclude=./var/lib/apt/lists/*",
+                    "--exclude=./usr/share/doc/*",
+                    "--exclude=./usr/share/man/*",
+                    "--exclude=./usr/share/locale/*",
+                    ".",
+                ],
                 timeout_s=_DEBOOTSTRAP_S,
                 purpose="pack the Debian base",
-            )  # fmt: skip
+            )
             run_checked(
-                ["docker", "import", "--change", "LABEL kafka-chaos=1",
-                 "--change", 'CMD ["bash"]', str(archive), tag],
+                [
+                    "docker",
+                    "import",
+                    "--change",
+                    "LABEL kafka-chaos=1",
+                    "--change",
+                    'CMD ["bash"]',
+                    str(archive),
+                    tag,
+                ],
                 timeout_s=_DEBOOTSTRAP_S,
                 purpose="import the Debian base",
-            )  # fmt: skip
+            )
         finally:
             archive.unlink(missing_ok=True)
 

@@ -135,10 +135,19 @@ def _unpack_compose(folder: Path, say: Say) -> None:
     # apt downloads as an unprivileged user, which needs access to the folder.
     folder.chmod(0o755)
     isolation_options = [
-        "-o", f"Dir::Etc::sourcelist={sources}", "-o", "Dir::Etc::sourceparts=-",
-        "-o", f"Dir::State::lists={folder / 'lists'}", "-o", "APT::Get::List-Cleanup=0",
-        "-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=",
-    ]  # fmt: skip
+        "-o",
+        f"Dir::Etc::sourcelist={sources}",
+        "-o",
+        "Dir::Etc::sourceparts=-",
+        "-o",
+        f"Dir::State::lists={folder / 'lists'}",
+        "-o",
+        "APT::Get::List-Cleanup=0",
+        "-o",
+        "Dir::Cache::pkgcache=",
+        "-o",
+        "Dir::Cache::srcpkgcache=",
+    ]
     run_logged(
         ["apt-get", *isolation_options, "update", "-q"],
         log=cache_folder() / "apt-trixie.log",

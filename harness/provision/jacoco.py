@@ -62,9 +62,12 @@ def methods_in(report: Path, patched: Collection[str]) -> Iterator[Method]:
             # The first counter is that of instructions.
             missed, covered = (int(method[0].attrib[key]) for key in ("missed", "covered"))
             yield Method(
-                owner=owner.replace("/", "."), name=method.attrib["name"],
-                line=int(method.get("line", 0)) or None, size=missed + covered, executed=covered,
+                owner=owner.replace("/", "."),
+                name=method.attrib["name"],
+                line=int(method.get("line", 0)) or None,
+                size=missed + covered,
+                executed=covered,
                 is_patched=owner in patched,
-            )  # fmt: skip
+            )
         if element.tag in ("class", "sourcefile"):
             element.clear()

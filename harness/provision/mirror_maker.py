@@ -18,9 +18,12 @@ from harness.provision.images import (
 
 _LIMIT_S = 1800.0
 _FLAGS = (
-    "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:+ExitOnOutOfMemoryError",
+    "-Xmx384m",
+    "-XX:+UseSerialGC",
+    "-XX:TieredStopAtLevel=1",
+    "-XX:+ExitOnOutOfMemoryError",
     "-Duser.timezone=UTC",
-)  # fmt: skip
+)
 
 
 def mirror_command(release: str, *, say: Say) -> list[str]:
@@ -31,9 +34,13 @@ def mirror_command(release: str, *, say: Say) -> list[str]:
         reject_unknown_kafka(release, say=say)
         what = f"MirrorMaker {release}"
         image = ensure_image(
-            f"kafka-chaos/mirror:{name}", "mirror", {"KAFKA_VERSION": release}, what, say,
+            f"kafka-chaos/mirror:{name}",
+            "mirror",
+            {"KAFKA_VERSION": release},
+            what,
+            say,
             lambda context: copy_recipe(compose_folder() / "broker", context / "broker"),
-        )  # fmt: skip
+        )
         with build_lock("mirror-jars", what=what, limit_s=_LIMIT_S):
             _copy_jars(image, folder)
     return [

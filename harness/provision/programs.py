@@ -39,9 +39,14 @@ def run(
     Raises EnvironmentBroken if the program is missing, or is killed after `timeout_s`.
     """
     process = _start(
-        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, errors="replace",
-        cwd=folder, env={**os.environ, **variables} if variables else None,
-    )  # fmt: skip
+        command,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+        text=True,
+        errors="replace",
+        cwd=folder,
+        env={**os.environ, **variables} if variables else None,
+    )
     with process:
         try:
             out, err = process.communicate(timeout=timeout_s)

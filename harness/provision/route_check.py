@@ -35,9 +35,13 @@ def try_routes(agent_image: str) -> str:
             network = engine.networks.create(f"kc-doctor-{uuid4().hex[:8]}", labels=labels)
             undo.callback(network.remove)
             server = engine.containers.create(
-                agent_image, entrypoint=["python3", "-c", _SERVER], network=network.name,
-                ports={f"{_PORT}/tcp": (LOOPBACK, port)}, labels=labels, log_config=READABLE_LOG,
-            )  # fmt: skip
+                agent_image,
+                entrypoint=["python3", "-c", _SERVER],
+                network=network.name,
+                ports={f"{_PORT}/tcp": (LOOPBACK, port)},
+                labels=labels,
+                log_config=READABLE_LOG,
+            )
             undo.callback(server.remove, force=True)
             server.start()
             routes = undo.enter_context(closing(Routes(engine, image=agent_image, labels=labels)))

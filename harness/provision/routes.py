@@ -164,9 +164,12 @@ class Routes:
             try:
                 if self._on_host is None:
                     self._on_host = self._engine.containers.create(
-                        self._image, entrypoint=["sleep", "infinity"], network_mode="host",
-                        cap_drop=["ALL"], labels=self._labels,
-                    )  # fmt: skip
+                        self._image,
+                        entrypoint=["sleep", "infinity"],
+                        network_mode="host",
+                        cap_drop=["ALL"],
+                        labels=self._labels,
+                    )
                 if self._on_host.status != "running":
                     self._on_host.start()
                     self._on_host.reload()

@@ -44,9 +44,13 @@ def agent_service(
 ) -> dict[str, Any]:
     """Return the fault agent's Compose service definition."""
     text = rendered(
-        "agent.yaml.j2", agent=container, agent_image=image, labels=dict(labels),
-        has_disks=has_disks, shared_folders=shared_folders,
-    )  # fmt: skip
+        "agent.yaml.j2",
+        agent=container,
+        agent_image=image,
+        labels=dict(labels),
+        has_disks=has_disks,
+        shared_folders=shared_folders,
+    )
     service: dict[str, Any] = read_yaml(text)
     return service
 

@@ -71,9 +71,12 @@ def await_appended(context: RunContext) -> None:
         return len(ends) == 2 and ends[0] == ends[1]
 
     occurs(
-        is_unchanged, timeout_s=min(_APPEND_S, context.wait_limit_s), interval_s=_POLL_S,
-        stop=context.stop, what="the brokers to append the last records",
-    )  # fmt: skip
+        is_unchanged,
+        timeout_s=min(_APPEND_S, context.wait_limit_s),
+        interval_s=_POLL_S,
+        stop=context.stop,
+        what="the brokers to append the last records",
+    )
 
 
 def _slow_producers(context: RunContext, *, is_slow: bool) -> None:

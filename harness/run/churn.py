@@ -233,9 +233,12 @@ class Churn:
             for name in ("processed", "commits", "rebalances")
         )
         counts = GroupCounts(
-            time_ns=time.monotonic_ns(), processed=processed, commits=commits,
-            rebalances=rebalances, watch_deaths=self._watch.deaths,
-        )  # fmt: skip
+            time_ns=time.monotonic_ns(),
+            processed=processed,
+            commits=commits,
+            rebalances=rebalances,
+            watch_deaths=self._watch.deaths,
+        )
         self._journal.append(counts)
         self._journal.close()
 
@@ -325,9 +328,12 @@ class Churn:
         self._await(lambda: new.reply(ready) is not None or not new.is_running, _START_S)
         is_stable = self._await(lambda: self._is_stable(without=new, for_s=_STABLE_S), _HOLD_S)
         entry = _UnconfirmedMove(
-            id=number, kind="restart", client=new, made_ns=time.monotonic_ns(),
+            id=number,
+            kind="restart",
+            client=new,
+            made_ns=time.monotonic_ns(),
             replaced_id=self._last.member_ids.get(_name(old)) if self._last else None,
-        )  # fmt: skip
+        )
         self._leaving.add(process)
         self._journal.append(MoveMade(id=number, time_ns=time.monotonic_ns(), stable=is_stable))
         # Under KIP-848, an instance id is free only after its member has left.
@@ -474,9 +480,13 @@ class Churn:
         successor: int | None = None,
     ) -> None:
         decided = MoveDecided(
-            id=number, time_ns=time.monotonic_ns(), move=kind, process=process, at_s=at_s,
+            id=number,
+            time_ns=time.monotonic_ns(),
+            move=kind,
+            process=process,
+            at_s=at_s,
             successor=successor,
-        )  # fmt: skip
+        )
         self._journal.append(decided)
 
     def _made(

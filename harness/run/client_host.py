@@ -119,11 +119,16 @@ def _popen(
     # A crash in a client library otherwise leaves nothing in the log.
     python = [sys.executable, "-X", "faulthandler"]
     return _Process(
-        [*python, "-m", *adapter, *command], cwd=_ROOT, env=_environment(runtime), stdin=stdio,
-        stdout=stdio, stderr=log.stream, pass_fds=passed,
+        [*python, "-m", *adapter, *command],
+        cwd=_ROOT,
+        env=_environment(runtime),
+        stdin=stdio,
+        stdout=stdio,
+        stderr=log.stream,
+        pass_fds=passed,
         # A new session, so that Ctrl-C on the terminal reaches only the harness.
         start_new_session=True,
-    )  # fmt: skip
+    )
 
 
 def _environment(runtime: ClientRuntime) -> dict[str, str]:

@@ -87,9 +87,12 @@ class ClientTasks:
                 self._unowned[key] = positions, first.process
             if max(positions, default=0) <= newest:
                 yield Task(
-                    process=self._unowned[key][1], kind="join", partition=partition,
-                    done=positions, supply=newest,
-                )  # fmt: skip
+                    process=self._unowned[key][1],
+                    kind="join",
+                    partition=partition,
+                    done=positions,
+                    supply=newest,
+                )
 
     def _follow_log(self, clients: Sequence[ClientSample], ends: Mapping[int, int]) -> None:
         """Find each partition's newest record that every consumer can receive."""
@@ -121,9 +124,12 @@ class ClientTasks:
             position, newest = client.position(partition), self._newest.get(partition, -1)
             if position < newest:
                 yield Task(
-                    process=client.process, kind="poll", partition=partition, supply=newest,
+                    process=client.process,
+                    kind="poll",
+                    partition=partition,
+                    supply=newest,
                     done=(position, self._backlog_polls.get(client.process)),
-                )  # fmt: skip
+                )
 
     def _in_group(self, client: ClientSample, members: Sequence[ClientSample]) -> Iterator[Task]:
         process, work, polled = client.process, client.work, client.counts["polled"]

@@ -183,9 +183,12 @@ class Injector:
             + f" for {header.hold_s:g} s" * is_timed
         )
         entry = Active(
-            header=header, cluster=cluster, victims=tuple(victims), due_ns=_NOT_YET_NS,
+            header=header,
+            cluster=cluster,
+            victims=tuple(victims),
+            due_ns=_NOT_YET_NS,
             evidence=Evidence("inject", observed=False),
-        )  # fmt: skip
+        )
         if entry.traits.hits_requests and not header.dense:
             self._last_request_fault = entry
         self.active.append(entry)

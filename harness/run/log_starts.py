@@ -101,7 +101,12 @@ class LogStarts:
         broker: int | None = None,
     ) -> None:
         line = LogStart(
-            event=event, asked_ns=asked_ns, answered_ns=time.monotonic_ns(), topic=self._topic.name,
-            partition=partition, offset=offset, broker=broker,
-        )  # fmt: skip
+            event=event,
+            asked_ns=asked_ns,
+            answered_ns=time.monotonic_ns(),
+            topic=self._topic.name,
+            partition=partition,
+            offset=offset,
+            broker=broker,
+        )
         self._journal.append(line)

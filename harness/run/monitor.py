@@ -69,14 +69,21 @@ class Monitor:
 
     def _write(self, key: tuple[str, int], state: PartitionState, *, asked_ns: int) -> None:
         line = PolledState(
-            time_ns=time.monotonic_ns(), topic=key[0], partition=key[1], leader=state.leader,
-            isr=tuple(sorted(state.isr)), replicas=tuple(state.replicas),
-        )  # fmt: skip
+            time_ns=time.monotonic_ns(),
+            topic=key[0],
+            partition=key[1],
+            leader=state.leader,
+            isr=tuple(sorted(state.isr)),
+            replicas=tuple(state.replicas),
+        )
         if state.version is not None:
             line = replace(
-                line, version=state.version, leader_epoch=state.leader_epoch, asked_ns=asked_ns,
+                line,
+                version=state.version,
+                leader_epoch=state.leader_epoch,
+                asked_ns=asked_ns,
                 held_ns=self._held_ns.get(key),
-            )  # fmt: skip
+            )
         self._journals[key[0]].append(line)
 
 

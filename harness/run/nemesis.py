@@ -154,10 +154,16 @@ class Nemesis:
         if lane == self.lane:
             return self
         return Nemesis(
-            injector=self.injector, seed=self.seed, max_at_once=1, lane=lane, limits=self.limits,
-            has_full_isr=self.has_full_isr, listen=self.listen, begun=self.begun,
+            injector=self.injector,
+            seed=self.seed,
+            max_at_once=1,
+            lane=lane,
+            limits=self.limits,
+            has_full_isr=self.has_full_isr,
+            listen=self.listen,
+            begun=self.begun,
             await_pause=self.await_pause,
-        )  # fmt: skip
+        )
 
     def run(self, steps: Sequence[Step], stop: threading.Event) -> None:
         """Execute the steps. When `stop` is set, heal all faults and return.
@@ -169,11 +175,13 @@ class Nemesis:
         own = [(number, step) for number, step in own if str(number) not in self.begun]
         waiting = [
             PendingStep(
-                str(number), step, due_ns=begin_ns + int(step.at_s * 1e9),
+                str(number),
+                step,
+                due_ns=begin_ns + int(step.at_s * 1e9),
                 opens=opens_pattern(step, own[place - 1][1] if place else None),
             )
             for place, (number, step) in enumerate(own)
-        ]  # fmt: skip
+        ]
         planned = tuple(waiting)
         try:
             while (waiting or self._own() or self._may_try_again()) and not stop.is_set():
@@ -392,10 +400,15 @@ class Nemesis:
     ) -> None:
         step = waiting.step
         header = Header(
-            fault_id=waiting.fault_id, fault=step.fault, target=phrase(describe(step.target)),
-            at_s=step.at_s, hold_s=step.hold_s, after=waiting.awaited_json(), dense=step.dense,
+            fault_id=waiting.fault_id,
+            fault=step.fault,
+            target=phrase(describe(step.target)),
+            at_s=step.at_s,
+            hold_s=step.hold_s,
+            after=waiting.awaited_json(),
+            dense=step.dense,
             attempt_of=waiting.attempt_of,
-        )  # fmt: skip
+        )
         try:
             victims = self._choose(waiting, stop)
         except HealFailed:
@@ -462,9 +475,12 @@ class Nemesis:
             try:
                 timeout_s = min(self._isr_timeout_s, _SKIPPING_FULL_ISR_S if skips else _FULL_ISR_S)
                 wait_until(
-                    self._has_recovered, timeout_s=within(timeout_s), interval_s=0.3, stop=stop,
+                    self._has_recovered,
+                    timeout_s=within(timeout_s),
+                    interval_s=0.3,
+                    stop=stop,
                     what="full in-sync replicas after the previous fault",
-                )  # fmt: skip
+                )
             except WaitTimeout as error:
                 self._isr_timeout_s = _FULL_ISR_RETRY_S
                 raise WaitTimeout(f"The in-sync replicas were not full: {error}") from error

@@ -47,10 +47,13 @@ class OperationHosting:
 
         def child(fault: Fault, victims: Sequence[Broker], hold_s: float = 0.0) -> Header:
             return Header(
-                fault_id=f"{parent.fault_id}-{next(numbers)}", fault=fault, target=who(victims),
-                at_s=round(parent.at_s + time.monotonic() - began_s, 3), hold_s=hold_s,
+                fault_id=f"{parent.fault_id}-{next(numbers)}",
+                fault=fault,
+                target=who(victims),
+                at_s=round(parent.at_s + time.monotonic() - began_s, 3),
+                hold_s=hold_s,
                 parent=parent.fault_id,
-            )  # fmt: skip
+            )
 
         def inject(fault: Fault, victims: Sequence[Broker], hold_s: float, alone: bool) -> bool:  # noqa: FBT001 (a callback)
             header = child(fault, victims, hold_s)

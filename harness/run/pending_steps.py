@@ -84,12 +84,15 @@ def next_attempt(
     steps = [replace(entry.step, at_s=round(entry.step.at_s + shift_s, 2)) for entry in entries]
     return [
         PendingStep(
-            f"{entry.fault_id}-attempt-{missed.attempt + 1}", step, opens=entry.opens,
-            due_ns=begin_ns + int(step.at_s * 1e9), attempt_of=entry.fault_id,
+            f"{entry.fault_id}-attempt-{missed.attempt + 1}",
+            step,
+            opens=entry.opens,
+            due_ns=begin_ns + int(step.at_s * 1e9),
+            attempt_of=entry.fault_id,
             attempt=missed.attempt + 1,
         )
         for entry, step in zip(entries, steps, strict=True)
-    ]  # fmt: skip
+    ]
 
 
 def opens_pattern(step: Step, before: Step | None) -> bool:

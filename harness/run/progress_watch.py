@@ -158,9 +158,11 @@ class ProgressWatch:
         is_healthy &= self.faults() < previous_ns
         is_settled = self.moves() < previous_ns
         self._standstills.update(
-            tasks, {sample.process: sample.work for sample in samples}, now_s,
+            tasks,
+            {sample.process: sample.work for sample in samples},
+            now_s,
             lambda work: is_healthy and (is_settled or not work.group),
-        )  # fmt: skip
+        )
         suspects = self._standstills.beyond(0.1)
         self._context.neighbours.note(self, samples, is_suspect=bool(suspects))
         self._cpu_waits = {
@@ -174,10 +176,11 @@ class ProgressWatch:
         """Delay a fault, which might end a hang, until each client has done work or is stuck."""
         healed_ns = self.faults()
         self._await_work(
-            max(healed_ns / 1e9, time.monotonic() - 2 * _REPORT_S), limit_s,
+            max(healed_ns / 1e9, time.monotonic() - 2 * _REPORT_S),
+            limit_s,
             unless=lambda: self.faults() != healed_ns,
             what="every client to make progress before the next fault",
-        )  # fmt: skip
+        )
 
     def await_progress(self) -> None:
         """After the last heal, wait until each client has done work or is stuck, and then stop."""
@@ -188,19 +191,24 @@ class ProgressWatch:
             return is_late and not any(still.waited_s for still in self._standstills.all)
 
         idle = self._await_work(
-            max(self.faults() / 1e9, began_s - 2 * _REPORT_S), math.inf, unless=is_futile,
+            max(self.faults() / 1e9, began_s - 2 * _REPORT_S),
+            math.inf,
+            unless=is_futile,
             what="every client to make progress after the last healing",
-        )  # fmt: skip
+        )
         self.watcher.stop()
         late = self._standstills.beyond(0.5)
         for client in self._context.clients:
             if client.spec.process in late and client.spec.process not in self._reported:
                 self._report(client, late[client.spec.process])
         if (unknown := idle - self._reported) and not self._context.stop.is_set():
-            self._context.note([
-                f"Client {min(unknown)} made no progress after the last healing, and the cluster "
-                "was not healthy for long enough to tell whether the client is stuck."
-            ])  # fmt: skip
+            self._context.note(
+                [
+                    f"Client {min(unknown)} made no progress after the last "
+                    "healing, and the cluster "
+                    "was not healthy for long enough to tell whether the client is stuck."
+                ]
+            )
         self.close()
 
     def _await_work(
@@ -225,9 +233,11 @@ class ProgressWatch:
 
         longest_s = max((still.work.limit_s for still in self._standstills.all), default=0.0)
         occurs(
-            lambda: unless() or is_decided(), timeout_s=min(_END_LIMITS * longest_s, limit_s),
-            stop=self._context.stop, what=what,
-        )  # fmt: skip
+            lambda: unless() or is_decided(),
+            timeout_s=min(_END_LIMITS * longest_s, limit_s),
+            stop=self._context.stop,
+            what=what,
+        )
         return idle()
 
     def close(self) -> None:
@@ -250,13 +260,19 @@ class ProgressWatch:
         worst = max(late, key=lambda still: still.waited_s)
         partitions = {still.task.partition for still in own if still.task.kind == kind}
         stuck = StuckClient(
-            time_ns=time.monotonic_ns(), process=process, topic=_sample(client).topic, task=kind,
+            time_ns=time.monotonic_ns(),
+            process=process,
+            topic=_sample(client).topic,
+            task=kind,
             partitions=() if None in partitions else tuple(sorted(p or 0 for p in partitions)),
-            since_ns=round(worst.since_s * 1e9), waited_s=round(worst.waited_s, 1),
-            limit_s=worst.work.limit_s, cpu_wait_share=self._cpu_wait_share(client),
-            stacks=str(client.stacks_file.relative_to(run)), beside=_beside(self.outage()),
+            since_ns=round(worst.since_s * 1e9),
+            waited_s=round(worst.waited_s, 1),
+            limit_s=worst.work.limit_s,
+            cpu_wait_share=self._cpu_wait_share(client),
+            stacks=str(client.stacks_file.relative_to(run)),
+            beside=_beside(self.outage()),
             peers_share=self._context.neighbours.working_share(self, worst.waited_s / 2),
-        )  # fmt: skip
+        )
         STUCK_CLIENTS.append(run, [stuck])
         self._reported.add(process)
         self._context.progress.say(
@@ -280,6 +296,9 @@ def _beside(outage: Fault | None) -> Outage | None:
 def _sample(client: ClientProcess) -> ClientSample:
     counts = client.counts
     return ClientSample(
-        process=client.spec.process, is_producer=client.spec.role == "producer", counts=counts,
-        topic=str(client.spec.settings.get("topic", "")), work=ClientWork(**counts["work"]),
-    )  # fmt: skip
+        process=client.spec.process,
+        is_producer=client.spec.role == "producer",
+        counts=counts,
+        topic=str(client.spec.settings.get("topic", "")),
+        work=ClientWork(**counts["work"]),
+    )

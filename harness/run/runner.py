@@ -248,11 +248,21 @@ class Runner:
             stack.callback(self._stop_watching, watcher)
         _await_first_poll(monitor, (sampler.watcher, refusals), topics)
         context = RunContext(
-            cluster=cluster, run_dir=run_dir, run_id=self._run_id, seed=self.seed,
-            topics=tuple(names), phase=phase, progress=self.progress, stop=self.stop,
-            reasons=self._reasons, client=client, runtime=runtime, deadline_s=self.deadline_s,
-            replaced_unreplicated=tuple(unreplicated), give_up=self._give_up,
-        )  # fmt: skip
+            cluster=cluster,
+            run_dir=run_dir,
+            run_id=self._run_id,
+            seed=self.seed,
+            topics=tuple(names),
+            phase=phase,
+            progress=self.progress,
+            stop=self.stop,
+            reasons=self._reasons,
+            client=client,
+            runtime=runtime,
+            deadline_s=self.deadline_s,
+            replaced_unreplicated=tuple(unreplicated),
+            give_up=self._give_up,
+        )
         if outside := outside_watcher(self.run, context):
             outside.start()
             stack.callback(self._stop_watching, outside)
@@ -314,9 +324,11 @@ class Runner:
                 if not ended:
                     context.catch_up()
                 occurs(
-                    context.has_read_all, timeout_s=_CATCH_UP_S, stop=self.stop,
+                    context.has_read_all,
+                    timeout_s=_CATCH_UP_S,
+                    stop=self.stop,
                     what="the consumers to poll the last acknowledged records",
-                )  # fmt: skip
+                )
                 if self.deadline_s < math.inf:
                     limit_s = min(limit_s, _HUNG_CONSUMER_S)
                 context.stop_clients("consumer", limit_s=limit_s)
@@ -331,9 +343,11 @@ class Runner:
         ended = BrokerExits(context.cluster, context.left_down, restart=context.restart_broker)
         try:
             context.cluster.await_full_isr(
-                context.topics, timeout_s=self.run.full_isr_within_s, without=context.left_down,
+                context.topics,
+                timeout_s=self.run.full_isr_within_s,
+                without=context.left_down,
                 is_vain=lambda: bool(self._is_overdue or self.cause) or ended.is_permanent(),
-            )  # fmt: skip
+            )
         except WaitTimeout:
             if self._is_overdue or self.cause:
                 # The cluster has not had its time to recover, so there is no result to record.
@@ -353,12 +367,15 @@ class Runner:
             unregistered=frozenset(missing.unregistered if missing else ()),
             partitions=tuple(
                 UnrecoveredPartition(
-                    topic=topic, partition=number, leader=state.leader, isr=tuple(state.isr),
+                    topic=topic,
+                    partition=number,
+                    leader=state.leader,
+                    isr=tuple(state.isr),
                     replicas=tuple(state.replicas),
                 )
                 for (topic, number), state in short
             ),
-        )  # fmt: skip
+        )
         context.run_dir.update(recovery=recovery)
         if not self._has_recovered:
             after_s = (time.monotonic_ns() - begin_ns) / 1e9

@@ -89,9 +89,13 @@ class Sampler:
         led = [partition for partition, state in states.items() if state.leader is not None]
         for (topic, number), mark in self._cluster.high_watermarks(led).items():
             sample = WatermarkSample(
-                asked_ns=mark.asked_ns, answered_ns=mark.answered_ns, topic=topic, partition=number,
-                offset=mark.offset, leader_epoch=mark.leader_epoch,
-            )  # fmt: skip
+                asked_ns=mark.asked_ns,
+                answered_ns=mark.answered_ns,
+                topic=topic,
+                partition=number,
+                offset=mark.offset,
+                leader_epoch=mark.leader_epoch,
+            )
             self._write(sample)
 
     def _sample_replicas(self, topics: Sequence[str]) -> None:
@@ -106,9 +110,14 @@ class Sampler:
         answered_ns = time.monotonic_ns()
         for end in ends:
             sample = ReplicaSample(
-                asked_ns=asked_ns, answered_ns=answered_ns, broker=end.node_id, topic=end.topic,
-                partition=end.partition, log_end=end.log_end, high_watermark=end.high_watermark,
-            )  # fmt: skip
+                asked_ns=asked_ns,
+                answered_ns=answered_ns,
+                broker=end.node_id,
+                topic=end.topic,
+                partition=end.partition,
+                log_end=end.log_end,
+                high_watermark=end.high_watermark,
+            )
             self._write(sample)
 
     def _confirm_small_isrs(self, states: Mapping[Partition, PartitionState]) -> None:
@@ -142,9 +151,13 @@ class Sampler:
                 if monitored is None or monitored.leader != leader:
                     continue
                 sample = IsrCountSample(
-                    asked_ns=asked_ns, answered_ns=answered_ns, broker=broker.node_id, topic=topic,
-                    partition=number, count=int(count),
-                )  # fmt: skip
+                    asked_ns=asked_ns,
+                    answered_ns=answered_ns,
+                    broker=broker.node_id,
+                    topic=topic,
+                    partition=number,
+                    count=int(count),
+                )
                 self._write(sample)
                 # A leader counts itself; a broker that is not yet the leader reports 0.
                 if 0 < count < self._min_isr:

@@ -210,9 +210,11 @@ class ScenarioRun:
             self._inject_faults(context, *tasks, on_begin=progress_watch.start)
             return
         watch = GroupWatch(
-            context.cluster.access, workload.group, is_share=limits is not None,
+            context.cluster.access,
+            workload.group,
+            is_share=limits is not None,
             every_s=LANE_EVERY_S if context.cluster.spec.is_shared else EVERY_S,
-        )  # fmt: skip
+        )
         churn = Churn(
             workload, self.scenario.moves(context.seed), context, watch, seen_s=_CONFIRM_MOVES_S
         )
@@ -397,9 +399,10 @@ def _await_working(context: RunContext) -> bool:
         # A list, not a generator: every producer's baseline must be set on the first poll.
         wait_until(
             lambda: all([is_served(client) for client in producers]),
-            timeout_s=min(_WORKING_S, context.wait_limit_s), stop=context.stop,
+            timeout_s=min(_WORKING_S, context.wait_limit_s),
+            stop=context.stop,
             what="an acknowledgement for every producer after the last healing",
-        )  # fmt: skip
+        )
     except WaitTimeout as error:
         context.progress.say(str(error))
         return False
@@ -419,9 +422,12 @@ def _await_commits(workload: Grouped, context: RunContext) -> bool:
         return bool(partitions) and all(committed.get(number, 0) > 0 for number in partitions)
 
     occurs(
-        has_all_commits, timeout_s=workload.stuck_after_s, interval_s=_POLL_S, stop=context.stop,
+        has_all_commits,
+        timeout_s=workload.stuck_after_s,
+        interval_s=_POLL_S,
+        stop=context.stop,
         what="the group's first commit in every partition",
-    )  # fmt: skip
+    )
     return True
 
 
@@ -467,6 +473,9 @@ def _await_read(context: RunContext) -> None:
         return all(map(has_read, readers.values()))
 
     occurs(
-        is_read, timeout_s=_READ_S, stop=context.stop, interval_s=_POLL_S,
+        is_read,
+        timeout_s=_READ_S,
+        stop=context.stop,
+        interval_s=_POLL_S,
         what="consumers to reach the end of the logs",
-    )  # fmt: skip
+    )

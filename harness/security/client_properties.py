@@ -24,8 +24,10 @@ _MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", oauth.MECHANISM)
 _SUPPORTED = f"use {', '.join(_MECHANISMS)} or a client certificate"
 _OAUTH_MODULE = "OAuthBearerLoginModule"
 _MECHANISM_OF_MODULE = {
-    "PlainLoginModule": "PLAIN", "ScramLoginModule": "", _OAUTH_MODULE: oauth.MECHANISM,
-}  # fmt: skip
+    "PlainLoginModule": "PLAIN",
+    "ScramLoginModule": "",
+    _OAUTH_MODULE: oauth.MECHANISM,
+}
 _JAVA_OAUTH = "sasl.oauthbearer.client.credentials"
 _OAUTH_NAMES = {
     oauth.ENDPOINT: (oauth.ENDPOINT, ("oauth.token.endpoint.uri",)),

@@ -73,11 +73,12 @@ def _expects() -> tuple[Expectation, ...]:
     )
     return tuple(
         Expectation(
-            versions=versions, words=f"leaves when its {session_s:g} s session expires",
+            versions=versions,
+            words=f"leaves when its {session_s:g} s session expires",
             test=removed_by_session(session_s),
         )
         for versions, session_s in sessions
-    )  # fmt: skip
+    )
 
 
 @claim("pause-removed-by-session-not-lag")

@@ -51,9 +51,13 @@ def bisect(
     for version in (bad, good):
         on_release(scenario, version)  # Fails early if the scenario cannot run on this release.
     bisected = Bisect(
-        scenario=scenario, seed=seed, finding=finding, releases=kafka_versions(console.say),
-        bad=bad, good=good,
-    )  # fmt: skip
+        scenario=scenario,
+        seed=seed,
+        finding=finding,
+        releases=kafka_versions(console.say),
+        bad=bad,
+        good=good,
+    )
     with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:
         summary = run_bisect(bisected, run_dir.name, session)
     console.print_lines(summary.lines())

@@ -19,8 +19,15 @@ if TYPE_CHECKING:
 
 DEFAULT_RUNS = 2
 _SET_BY_PLANS = (
-    "workload", "duration", "faults", "dense_faults", "targets", "patterns", "hold", "gap",
-)  # fmt: skip
+    "workload",
+    "duration",
+    "faults",
+    "dense_faults",
+    "targets",
+    "patterns",
+    "hold",
+    "gap",
+)
 
 
 def run_table(

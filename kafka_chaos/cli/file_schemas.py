@@ -87,10 +87,13 @@ def _settings_file(root: Any, *, is_night: bool) -> Schema:  # noqa: ANN401 (cli
     else:
         keys["steps"] = {"type": "array", "minItems": 1, "items": _step()}
     return {
-        "type": "object", "minProperties": int(not is_night), "properties": keys,
-        "patternProperties": spellings, "additionalProperties": False,
+        "type": "object",
+        "minProperties": int(not is_night),
+        "properties": keys,
+        "patternProperties": spellings,
+        "additionalProperties": False,
         "definitions": definitions,
-    }  # fmt: skip
+    }
 
 
 def _forms(setting: Setting | None, value: Schema, *, is_night: bool) -> list[Schema]:
@@ -160,10 +163,12 @@ def _step() -> Schema:
         "dense": _reference("switch"),
     }
     return {
-        "type": "object", "properties": {key: values.get(key, _PLAIN) for key in STEP_KEYS},
-        "additionalProperties": False, "required": ["fault", "hold"],
+        "type": "object",
+        "properties": {key: values.get(key, _PLAIN) for key in STEP_KEYS},
+        "additionalProperties": False,
+        "required": ["fault", "hold"],
         "dependencies": {"delay": ["after"], "within": ["after"]},
-    }  # fmt: skip
+    }
 
 
 def _known() -> Schema:
@@ -175,9 +180,11 @@ def _known() -> Schema:
         "until": {"type": ["string", "null"], "pattern": r"^\d{4}-\d\d-\d\d$"},
     }
     entry = {
-        "type": "object", "required": REQUIRED, "additionalProperties": False,
+        "type": "object",
+        "required": REQUIRED,
+        "additionalProperties": False,
         "properties": {key: values.get(key, {"type": ["string", "null"]}) for key in FIELDS},
-    }  # fmt: skip
+    }
     return {"type": ["array", "null"], "items": {"anyOf": [{"const": BUILTIN}, entry]}}
 
 

@@ -20,9 +20,13 @@ from kafka_chaos.configuration.setting_text import BY_NAME, read_flags, read_val
 _SEED = 1
 """The default seed is fixed so that a matrix can be resumed."""
 _DIMENSIONS = {
-    "kafka": "", "acks": "0,1,all", "min_isr": "1,2", "idempotence": "on,off",
-    "unclean_election": "off", "max_in_flight": "",
-}  # fmt: skip
+    "kafka": "",
+    "acks": "0,1,all",
+    "min_isr": "1,2",
+    "idempotence": "on,off",
+    "unclean_election": "off",
+    "max_in_flight": "",
+}
 """The settings that a matrix varies, with their default values. "" keeps the scenario's value."""
 
 

@@ -40,9 +40,13 @@ STAGES = "stages"
 
 _STEPS = "steps"
 _BEFORE_PATH = {
-    "compose": "", "app_schema": "", "app_record": "@", "app_topic_schema": "[^=]*=",
-    "app_topic_record": "[^=]*=@", "mirror_config": "",
-}  # fmt: skip
+    "compose": "",
+    "app_schema": "",
+    "app_record": "@",
+    "app_topic_schema": "[^=]*=",
+    "app_topic_record": "[^=]*=@",
+    "mirror_config": "",
+}
 """The settings that can name a file, with a pattern for the text before its path."""
 _PARTS: Mapping[str, Callable[[Any], object]] = {
     "at": parse_duration_s,
@@ -192,9 +196,12 @@ def read_scenario_file(path: Path) -> ScenarioFile:
             note((name,), f"{name} must be a plain value or a list of plain values.{hint}")
     steps = _steps(document[_STEPS], note) if _STEPS in document else None
     return ScenarioFile(
-        path=path, settings=settings, steps=steps, mistakes=tuple(mistakes),
+        path=path,
+        settings=settings,
+        steps=steps,
+        mistakes=tuple(mistakes),
         places={str(place[0]): mark for place, mark in marks.items() if len(place) == 1},
-    )  # fmt: skip
+    )
 
 
 def _note_unfilled(name: str, written: object, note: Callable[[Place, str], None]) -> None:

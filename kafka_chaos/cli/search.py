@@ -115,9 +115,14 @@ def search(
     def start_lanes(session: Session) -> SearchSummary:
         designer = Designer(on_default_kafka(session.default_kafka), given)
         lanes = LaneSearch(
-            designer=designer, workloads=designer.workloads(), seed=seed, known=findings,
-            stop_at_first=stop_at_first, stop_at=wanted, most_lanes=jobs or MOST_LANES,
-        )  # fmt: skip
+            designer=designer,
+            workloads=designer.workloads(),
+            seed=seed,
+            known=findings,
+            stop_at_first=stop_at_first,
+            stop_at=wanted,
+            most_lanes=jobs or MOST_LANES,
+        )
         return run_lanes(lanes, session)
 
     def start(session: Session) -> SearchSummary:
@@ -147,9 +152,14 @@ def search(
         return run_search(campaign, session)
 
     with campaign_session(
-        store=store, resume=resume, master=master, keep_cluster=keep_cluster, budget=budget,
-        jobs=jobs, shard=shard,
-    ) as session:  # fmt: skip
+        store=store,
+        resume=resume,
+        master=master,
+        keep_cluster=keep_cluster,
+        budget=budget,
+        jobs=jobs,
+        shard=shard,
+    ) as session:
         has_lanes = given.has("client", "client_cmd") and given.workload_name in (None, *LOADS)
         has_lanes &= settings == "drawn" and chooses_faults(given)
         has_lanes &= not (given.has(*SCHEDULE_FIELDS) or given.get("coverage"))

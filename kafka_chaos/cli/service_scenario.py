@@ -191,9 +191,12 @@ def _outputs(name: str, file: ComposeFile, programs: Sequence[str]) -> Iterator[
         container = instance_service(name, 0) if other == name else other
         uses_tls = any(url.scheme == "https" and other in called for url, called in urls)
         dump = dump_command(
-            container, services[other], uses_tls=uses_tls, is_program=other == name,
+            container,
+            services[other],
+            uses_tls=uses_tls,
+            is_program=other == name,
             database=used_database(services[name], host_names(other, services[other])),
-        )  # fmt: skip
+        )
         if dump:
             yield "# " + _line("app-dump", dump, f"{_GUESS} if it stores its results in {other}")
             if other == name:

@@ -40,10 +40,16 @@ def campaign_session(
     budget_s = None if budget is None else parse_duration_s(budget)
     with stoppable() as stop, console.live_progress() as progress:
         yield Session(
-            store=store, resume=resume, master=master, keep_cluster=keep_cluster,
-            progress=progress, stop=stop, budget_s=budget_s, jobs=jobs or default_jobs(),
+            store=store,
+            resume=resume,
+            master=master,
+            keep_cluster=keep_cluster,
+            progress=progress,
+            stop=stop,
+            budget_s=budget_s,
+            jobs=jobs or default_jobs(),
             shard=part,
-        )  # fmt: skip
+        )
 
 
 def end(session: "Session", document: Mapping[str, Any], code: int, *, as_json: bool) -> NoReturn:

@@ -13,12 +13,17 @@ from kafka_chaos.configuration.setting_text import BY_NAME
 from kafka_chaos.configuration.upgrade import setting_name
 
 _METAVARS = {
-    "duration": "DURATION", "durations": "DURATION-DURATION", "pairs": "KEY=VALUE",
-    "files": "FILE", "names": "NAME",
-}  # fmt: skip
+    "duration": "DURATION",
+    "durations": "DURATION-DURATION",
+    "pairs": "KEY=VALUE",
+    "files": "FILE",
+    "names": "NAME",
+}
 _PANELS = {
-    "cluster": "Cluster", "contract": "Contract (topic and producer settings)", "faults": "Faults",
-}  # fmt: skip
+    "cluster": "Cluster",
+    "contract": "Contract (topic and producer settings)",
+    "faults": "Faults",
+}
 
 
 def option(name: str, *, help: str, **more: Any) -> Any:  # noqa: ANN401 (typer's own)

@@ -43,9 +43,12 @@ def shrink(
     finding = TargetFinding.of(run_dir, report, anomaly)
     console.say(f"shrinking the run while it still shows {finding}")
     shrunk = Shrink(
-        scenario=scenario, seed=seed, finding=finding, delay_points=points_hit(report),
+        scenario=scenario,
+        seed=seed,
+        finding=finding,
+        delay_points=points_hit(report),
         suspects=suspects(report, finding, read_info(run_dir).origin_ns),
-    )  # fmt: skip
+    )
     with campaign_session(store=store, resume=resume, master=master, budget=budget) as session:
         summary, folder = run_shrink(shrunk, run_dir.name, session)
     console.print_lines(summary.lines())

@@ -10,9 +10,17 @@ from kafka_chaos.configuration.setting_text import several_values
 
 COMMANDS = ("app", "app_feed", "app_dump", "app_setup", "client_cmd", "on_finish")
 OF_PROGRAM = (
-    "app", "app_service", "app_feed", "app_record", "app_dump", "app_key", "app_schema",
-    "app_registry", "app_setup", "app_endpoint",
-)  # fmt: skip
+    "app",
+    "app_service",
+    "app_feed",
+    "app_record",
+    "app_dump",
+    "app_key",
+    "app_schema",
+    "app_registry",
+    "app_setup",
+    "app_endpoint",
+)
 QUOTE_RECORD = (
     "app-record is text, and not a YAML mapping or list: quote it, as in "
     """app-record: '{"id": "{id}"}'."""

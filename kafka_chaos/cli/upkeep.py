@@ -56,9 +56,12 @@ def doctor(
 
     versions, servers, readable = _items([kafka or ""]), _items(bootstrap), _items(app_may_read)
     spec = _cluster_on_kubernetes(
-        kubernetes=kubernetes, kube_context=context, agent_image=agent_image,
-        agent_namespace=agent_namespace, client_config=client_config,
-    )  # fmt: skip
+        kubernetes=kubernetes,
+        kube_context=context,
+        agent_image=agent_image,
+        agent_namespace=agent_namespace,
+        client_config=client_config,
+    )
     if spec and servers:
         raise UsageError("doctor checks one cluster: leave out --bootstrap or --kubernetes.")
     if readable and not servers:

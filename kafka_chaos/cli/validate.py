@@ -94,12 +94,15 @@ def validate(scenario: Scenario, seed: int, as_json: Json = False, is_stored: bo
     console.print_lines(reject_misspelt_versions(scenario))
     steps = len(plan(scenario, seed))
     document: dict[str, Any] = {
-        "scenario": scenario.name, "steps": steps, "compose": None, "client_config": None,
+        "scenario": scenario.name,
+        "steps": steps,
+        "compose": None,
+        "client_config": None,
         "contract": {
             each.field: {"value": each.value, "source": each.kind, "origin": each.origin}
             for each in scenario.contract_sources
         },
-    }  # fmt: skip
+    }
     if spec.compose:
         file = read_compose_cluster(cluster_to_start(scenario))
         changes = planned_changes(file)

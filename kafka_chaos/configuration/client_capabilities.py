@@ -189,12 +189,14 @@ def check_capabilities(scenario: Scenario) -> None:
     for is_needed, is_supported, feature, advice in (
         (transactional_ids_of(workload), adapter.transactions, "transactions", other_workload),
         (
-            hooks.transformers, adapter.offsets_in_transactions,
-            "another client's offsets in a transaction", "set the workload's transformers to 0",
+            hooks.transformers,
+            adapter.offsets_in_transactions,
+            "another client's offsets in a transaction",
+            "set the workload's transformers to 0",
         ),
         (has_client_tls(scenario.cluster), adapter.tls, "TLS", "choose another --security"),
         (mechanism, mechanism in adapter.sasl, f"SASL with {mechanism}", "choose another --sasl"),
-    ):  # fmt: skip
+    ):
         if is_needed and not is_supported:
             raise Unsupported(f"{adapter.name} does not support {feature}: {advice}.")
 

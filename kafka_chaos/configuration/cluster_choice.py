@@ -16,9 +16,19 @@ from harness.security.access import Access
 from harness.security.client_properties import read_client_properties
 
 _FIXED_BY_USER_CLUSTER = (
-    "image", "brokers", "controllers", "metadata", "features", "heap_mib", "config", "security",
-    "sasl", "racks", "log_dirs", "disk_mib",
-)  # fmt: skip
+    "image",
+    "brokers",
+    "controllers",
+    "metadata",
+    "features",
+    "heap_mib",
+    "config",
+    "security",
+    "sasl",
+    "racks",
+    "log_dirs",
+    "disk_mib",
+)
 _UNKNOWN = "unknown"
 
 

@@ -98,9 +98,13 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
     if of_topic:
         settings = settings.replace(topic_config=topic_config)
     contract, contract_sources = resolve_contract(
-        scenario, settings.contract, of_topic=of_topic, of_brokers=of_brokers,
-        brokers=cluster.brokers, is_compose=is_counted,
-    )  # fmt: skip
+        scenario,
+        settings.contract,
+        of_topic=of_topic,
+        of_brokers=of_brokers,
+        brokers=cluster.brokers,
+        is_compose=is_counted,
+    )
     client = _client(settings, cluster, scenario.client)
     workload = _workload(scenario, settings)
     hooks = workload_hooks(workload)
@@ -127,11 +131,16 @@ def build_scenario(settings: RunSettings, *, may_connect: bool = False) -> Scena
         schedule = replace(checklist, rest=schedule) if checklist else schedule
     limits = settings.only(*settings_in(Scenario)).faults
     scenario = replace(
-        scenario, cluster=cluster, contract=contract, contract_sources=contract_sources,
-        workload=workload, schedule=schedule, client=client,
+        scenario,
+        cluster=cluster,
+        contract=contract,
+        contract_sources=contract_sources,
+        workload=workload,
+        schedule=schedule,
+        client=client,
         tests_own_client=settings.client == INSTALLED or scenario.tests_own_client,
         **limits | {"skip": skipped_names(scenario.skip, limits.get("skip"))},
-    )  # fmt: skip
+    )
     check_client_settings(scenario)
     check_broker_limits(scenario, compose_file)
     check_app(scenario)

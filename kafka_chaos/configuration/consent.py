@@ -12,9 +12,20 @@ from harness.core.fault import describe
 from harness.core.settings.record import RunSettings
 
 _PREFIXES = (
-    "app", "compose", "bootstrap", "kube", "allow_", "agent_image", "image", "client_c",
-    "kafka_dist", "kafka_patch", "upgrade_patch", "stages", "mirror_config",
-)  # fmt: skip
+    "app",
+    "compose",
+    "bootstrap",
+    "kube",
+    "allow_",
+    "agent_image",
+    "image",
+    "client_c",
+    "kafka_dist",
+    "kafka_patch",
+    "upgrade_patch",
+    "stages",
+    "mirror_config",
+)
 _OF_FAULTS = ("breaks", "heals", "sees", "patch", "file", "definition")
 
 

@@ -279,8 +279,13 @@ def read_plan(path: Path) -> Plan:
             f"The plan {path} has schema {schema!r}, which this version of kafka-chaos does not "
             "know: use the version that wrote it."
         )
-    required = {"scenario": str, "seed": int, "duration_s": (int, float), "max_at_once": int,
-              "steps": list}  # fmt: skip
+    required = {
+        "scenario": str,
+        "seed": int,
+        "duration_s": (int, float),
+        "max_at_once": int,
+        "steps": list,
+    }
     for name, kind in required.items():
         if not isinstance(document, dict) or not isinstance(document.get(name), kind):  # type: ignore[arg-type]  # a class or several
             raise UsageError(f"{path} is not a plan: {name} is missing or has the wrong type.")

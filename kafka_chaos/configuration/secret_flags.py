@@ -10,8 +10,15 @@ from kafka_chaos.configuration.descriptions import hide_fault_passwords
 from kafka_chaos.configuration.stage_spellings import spelled_stages
 
 SECRET_FLAGS = (
-    "app", "stages", "app_feed", "app_dump", "app_setup", "app_registry", "client_cmd", "faults",
-)  # fmt: skip
+    "app",
+    "stages",
+    "app_feed",
+    "app_dump",
+    "app_setup",
+    "app_registry",
+    "client_cmd",
+    "faults",
+)
 """The settings that hold a run's commands."""
 HEADER_FLAGS = ("app_header", "app_topic_header")
 

@@ -29,9 +29,13 @@ _Fields = Mapping[str, Any] | None
 
 
 def read_fields(
-    scenario: str | None = None, *, cluster: _Fields = None, contract: _Fields = None,
-    workload: _Fields = None, **others: Any,  # noqa: ANN401 (each has the type of its field)
-) -> RunSettings:  # fmt: skip
+    scenario: str | None = None,
+    *,
+    cluster: _Fields = None,
+    contract: _Fields = None,
+    workload: _Fields = None,
+    **others: Any,  # noqa: ANN401 (each has the type of its field)
+) -> RunSettings:
     """Return the record for the arguments of `kafka_chaos.run`. Raises UsageError.
 
     The workload's fields get their types in `configure`, which knows the workload's class.
@@ -83,8 +87,11 @@ def read_document(document: Mapping[str, Any]) -> RunSettings:
         defaults = {each.name: each.default for each in fields(kind) if each.default is not MISSING}
         others = {name: document[name] for name in document.keys() - {"format", *SECTIONS}}
         return read_fields(
-            cluster=document["cluster"], contract=document["contract"],
-            workload=defaults | workload, **document["faults"], **others,
-        )  # fmt: skip
+            cluster=document["cluster"],
+            contract=document["contract"],
+            workload=defaults | workload,
+            **document["faults"],
+            **others,
+        )
     except (AttributeError, KeyError, TypeError, ValueError) as error:
         raise UsageError(f"The stored settings of the run are damaged: {error!r}.") from error

@@ -144,9 +144,12 @@ def _source(
     if requested is not None:
         origin = f"the setting {_flag(field)}{_overridden(requested, [*topic, *brokers])}"
         return ContractSource(
-            field=field, value=requested, kind="setting", origin=origin,
+            field=field,
+            value=requested,
+            kind="setting",
+            origin=origin,
             is_stated=bool(topic or brokers),
-        )  # fmt: skip
+        )
     if not topic and not brokers:
         default, origin = getattr(scenario.contract, field), f"the scenario {scenario.name}"
         return ContractSource(field=field, value=default, kind="scenario", origin=origin)

@@ -21,9 +21,14 @@ Json = dict[str, Any]
 RENAMED = {"quiet": "idle_partitions", "kube_context": "context"}
 """The earlier names of settings, which users' files may also have."""
 _OF_FAULTS = (
-    *SCHEDULE_FIELDS, "calm_share", "duration_s", "max_at_once", "available_within_s",
-    "lease_margin_s", "skip",
-)  # fmt: skip
+    *SCHEDULE_FIELDS,
+    "calm_share",
+    "duration_s",
+    "max_at_once",
+    "available_within_s",
+    "lease_margin_s",
+    "skip",
+)
 _GC_PAUSE = "gc_pause"
 """Its name in format 1."""
 _OF_NIGHT = ("kafka", "kafka_dist", "kafka_patch", "workload", "client", "skip")

@@ -140,8 +140,10 @@ def find_claim(word: str) -> tuple[str, Claim]:
         if len(names) > 1:
             log.warning(
                 "The claims %s have the number %s, which selects %s. Select the others by name.",
-                " and ".join(names), word, names[0],
-            )  # fmt: skip
+                " and ".join(names),
+                word,
+                names[0],
+            )
         if names:
             return names[0], CLAIMS[names[0]]()
         known = ", ".join(str(n) for n in sorted(make().number for make in CLAIMS.values()))

@@ -27,11 +27,14 @@ def mirror() -> Scenario:
         broker_config=short_limits,
         schedule=Mix(
             faults=(
-                MirrorKill(slow_link=True), MirrorCut(), MirrorCut(side="source"), MirrorTarget(),
+                MirrorKill(slow_link=True),
+                MirrorCut(),
+                MirrorCut(side="source"),
+                MirrorTarget(),
                 BrokerKill(),
             ),
             targets=(LeaderOf("orders", 0), RandomBroker()),
             hold_s=(3.5, 5.5),
         ),
         duration_s=60,
-    )  # fmt: skip
+    )

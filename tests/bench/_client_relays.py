@@ -100,9 +100,13 @@ def ensure_relay(bug: ClientBug, release: str) -> list[str]:
             folder.mkdir(parents=True)
             shutil.copy(source, folder)
             step = functools.partial(
-                run_logged, log=cache_folder() / f"build-relay-{name}.log", timeout_s=_BUILD_S,
-                what=what, say=say, environment={"GOWORK": "off"},
-            )  # fmt: skip
+                run_logged,
+                log=cache_folder() / f"build-relay-{name}.log",
+                timeout_s=_BUILD_S,
+                what=what,
+                say=say,
+                environment={"GOWORK": "off"},
+            )
             relay.build(bug, release, folder, step)
             (folder / "complete").touch()
     return [word.replace("{}", str(folder)) for word in relay.command]

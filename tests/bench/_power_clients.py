@@ -200,13 +200,19 @@ class ClientBench:
         if not any(fault["proven"] for run in verified for fault in run.verdict["faults"]):
             raise EnvironmentBroken(f"{what} had no confirmed fault and does not count: see {log}.")
         trial = ClientTrial(
-            bug=bug.id, side=side, checkout=self._checkout_commit, seed=self.seed,
-            budget_s=self.budget_s, commit=commit(checkout),
-            at_utc=f"{now:%Y-%m-%d %H:%M}", elapsed_s=round(time.monotonic() - begin_s, 1),
-            shown=shown_by(best), run=str(best.relative_to(self.store)),
+            bug=bug.id,
+            side=side,
+            checkout=self._checkout_commit,
+            seed=self.seed,
+            budget_s=self.budget_s,
+            commit=commit(checkout),
+            at_utc=f"{now:%Y-%m-%d %H:%M}",
+            elapsed_s=round(time.monotonic() - begin_s, 1),
+            shown=shown_by(best),
+            run=str(best.relative_to(self.store)),
             verdicts=dict(Counter(run.verdict["verdict"] for run in verified)),
             violations=sorted({each for run in verified for each in run.violations()}),
-        )  # fmt: skip
+        )
         to_trace = {run.path.name for run in verified if run.verdict["verdict"] != "VALID"}
         remove_runs(best.parent, keep={best.name, *to_trace})
         return trial

@@ -67,9 +67,14 @@ def _real_row(result: RealResult) -> str:
     minutes = f" after {seen.minutes:g} min" if seen and seen.minutes else ""
     fixed = f": {result.fixed.outcome}" if result.fixed else ""
     return _row(
-        bug.id, bug.area, bug.meaning, bug.affected, f"`{bug.workload}`", outcome + minutes,
+        bug.id,
+        bug.area,
+        bug.meaning,
+        bug.affected,
+        f"`{bug.workload}`",
+        outcome + minutes,
         bug.fixed + fixed,
-    )  # fmt: skip
+    )
 
 
 def known_results(known: Sequence[Figures], contributions: Sequence[Contribution]) -> str:

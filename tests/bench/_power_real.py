@@ -32,9 +32,13 @@ _ONE_RUN_S = 150.0
 _UPGRADE_AFTER_S = 3 * _ONE_RUN_S
 """A shorter search ends before its run with an upgrade."""
 _TEXTS = (
-    "run.json", "faults.jsonl", "verdict.json", "cluster/threads.jsonl", "cluster/*/*.log",
+    "run.json",
+    "faults.jsonl",
+    "verdict.json",
+    "cluster/threads.jsonl",
+    "cluster/*/*.log",
     "clients/*.log",
-)  # fmt: skip
+)
 
 Outcome = Literal["found", "reported", "happened", "executed", "not executed"]
 """Best first. `reported`: a verdict shows its sign, but no violation of its kind. `happened`: only
@@ -113,11 +117,13 @@ def results_of(searches: Sequence[RealSearch]) -> list[RealResult]:
     seen = {(kafka, name): each.bugs[name] for (kafka, name), each in latest.items()}
     return [
         RealResult(
-            bug=bug, affected=seen.get((bug.affected, name)), fixed=seen.get((bug.fixed, name)),
+            bug=bug,
+            affected=seen.get((bug.affected, name)),
+            fixed=seen.get((bug.fixed, name)),
             search=latest.get((bug.affected, name)),
         )
         for name, bug in REAL_BUGS.items()
-    ]  # fmt: skip
+    ]
 
 
 def real_goals(results: Sequence[RealResult]) -> list[Goal]:
@@ -206,11 +212,16 @@ def _search(
     for name, seen in bugs.items():
         say(f"  {name}: {seen.outcome} {seen.run}")
     return RealSearch(
-        kafka=kafka, workload=workload, seed=seed, budget_s=budget_s, commit=commit(),
-        at_utc=f"{now:%Y-%m-%d %H:%M}", bugs=bugs,
+        kafka=kafka,
+        workload=workload,
+        seed=seed,
+        budget_s=budget_s,
+        commit=commit(),
+        at_utc=f"{now:%Y-%m-%d %H:%M}",
+        bugs=bugs,
         verdicts=dict(Counter(each["verdict"] for each in document["runs"])),
         leader_changes_an_hour=document["leader_changes_an_hour"],
-    )  # fmt: skip
+    )
 
 
 def sighting(

@@ -245,10 +245,16 @@ def run_search(
     with (
         log.open("a", encoding="utf-8") as errors,
         subprocess.Popen(
-            command, cwd=checkout, env={**os.environ, "PYTHONPATH": str(checkout)}, text=True,
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=errors, start_new_session=True,
+            command,
+            cwd=checkout,
+            env={**os.environ, "PYTHONPATH": str(checkout)},
+            text=True,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            start_new_session=True,
         ) as child,
-    ):  # fmt: skip
+    ):
         while True:
             try:
                 out, _ = child.communicate(timeout=_ASKED_INTERVAL_S)

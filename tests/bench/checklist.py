@@ -29,9 +29,12 @@ from tests.bench._goals import Goal, exit_code
 _FOLDER = Path(__file__).with_name("programs")
 _TARGET = _FOLDER / "java" / "target"
 _JAVA = [
-    "java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-cp",
+    "java",
+    "-Xmx128m",
+    "-XX:TieredStopAtLevel=1",
+    "-cp",
     f"{_TARGET}/classes:{_TARGET}/dependency/*",
-]  # fmt: skip
+]
 _MAIN_CLASSES = {"java": "Billing", "streams": "CustomerJoin"}
 _COMMANDS = {
     "librdkafka": [sys.executable, str(_FOLDER / "with_librdkafka.py")],
@@ -42,10 +45,15 @@ _DUMP = ("--app-dump", r'''find "$APP_STATE_ROOT" -type l -printf "%l\n"''')
 _INVOICES = ("--app-output", "invoices")
 _ONCE = ("--guarantee", "exactly-once")
 _ORDERS_OF_CUSTOMERS = (
-    "--app-key", "{uuid}", "--app-record", '{"id": "{uuid}", "customer": "customer-{key}"}',
-    "--app-topic-key", "customers=customer-{key}",
-    "--app-topic-record", 'customers={"name": "Customer {key}"}',
-)  # fmt: skip
+    "--app-key",
+    "{uuid}",
+    "--app-record",
+    '{"id": "{uuid}", "customer": "customer-{key}"}',
+    "--app-topic-key",
+    "customers=customer-{key}",
+    "--app-topic-record",
+    'customers={"name": "Customer {key}"}',
+)
 
 
 def _build(main_class):
@@ -76,13 +84,15 @@ class Program:
         cases = ["--app-cases", self.case if is_alone else f"default,{self.case}"]
         is_sink = self.library == "kafka-python"
         return [
-            "--app", shlex.join([*_COMMANDS[self.library], self.name, variant]),
-            "--app-input", self.inputs,
+            "--app",
+            shlex.join([*_COMMANDS[self.library], self.name, variant]),
+            "--app-input",
+            self.inputs,
             *(self.outputs or (_DUMP if is_sink else _INVOICES)),
             *self.flags,
             *(cases if is_alone or CASES[self.case].is_on_request else ()),
             *(("--app-stuck-after", "15s") if is_alone else ()),
-        ]  # fmt: skip
+        ]
 
 
 PROGRAMS = {

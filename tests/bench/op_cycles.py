@@ -109,10 +109,16 @@ def deeds_of(*, records: int, transactions: bool, plant: int) -> list[Deed]:
     # A record is in the log, or its transaction is committed, a while before its sender hears it.
     visible = ended - draws.random(senders) * (0.2 if transactions else 0.9) * (ended - begun)
     deeds = [
-        Deed(process=n % PROCESSES, f="txn" if transactions else "send", begun=b, ended=e,
-             sends=[], polls={})
+        Deed(
+            process=n % PROCESSES,
+            f="txn" if transactions else "send",
+            begun=b,
+            ended=e,
+            sends=[],
+            polls={},
+        )
         for n, (b, e) in enumerate(zip(begun.tolist(), ended.tolist(), strict=True))
-    ]  # fmt: skip
+    ]
     if transactions:
         pollers, polled = deeds, begun + draws.random(senders) * (visible - begun)
     else:
@@ -185,9 +191,13 @@ def write_history(path: Path, deeds: list[Deed]) -> None:
             asked: list[Any] = [] if deed.f == "send" else [["poll"]]
             value = deed.sends + polls if ends else [[*s[:2], s[2][1]] for s in deed.sends] + asked
             event = {
-                "index": index, "time": int(time * 1e6), "process": deed.process,
-                "type": "ok" if ends else "invoke", "f": deed.f, "value": value,
-            }  # fmt: skip
+                "index": index,
+                "time": int(time * 1e6),
+                "process": deed.process,
+                "type": "ok" if ends else "invoke",
+                "f": deed.f,
+                "value": value,
+            }
             file.write(json.dumps(event, separators=(",", ":")) + "\n")
 
 

@@ -229,9 +229,14 @@ def _real(given: argparse.Namespace) -> int:
     with stoppable() as stop:
         with suppress(Interrupted):
             measure(
-                bugs if given.trials != 0 else [], store, stop, seed=given.seed, budget_s=budget_s,
-                with_fixed=given.fixed_trials > 0, resume=given.resume,
-            )  # fmt: skip
+                bugs if given.trials != 0 else [],
+                store,
+                stop,
+                seed=given.seed,
+                budget_s=budget_s,
+                with_fixed=given.fixed_trials > 0,
+                resume=given.resume,
+            )
         interrupted = stop.is_set()
     results = results_of(read_searches(store / REAL_FILE))
     asked = [each for each in results if each.bug in bugs]

@@ -156,9 +156,11 @@ def main(arguments: list[str]) -> int:
             for seed in range(given.rounds):
                 scenario = scenario_of({**FLAGS, "kafka": given.kafka})
                 runner = Runner(
-                    run=ScenarioRun(scenario), seed=seed, store=Path(store),
+                    run=ScenarioRun(scenario),
+                    seed=seed,
+                    store=Path(store),
                     progress=Progress(say=say),
-                )  # fmt: skip
+                )
                 found += reactions(runner.execute())
     if not found:
         raise UsageError("No fault of these runs followed a change in the metadata log.")

@@ -49,9 +49,15 @@ def recorded_run(workload, duration_s, store):
         say(f"Running {workload} for {duration_s} s.")
         settings = _PROGRAM if workload == "app" else {"workload_name": workload}
         _, runner = prepare_run(
-            "mixed", seed=1, store=latest.parent, keep_cluster="never", say=lambda _: None,
-            duration_s=duration_s, cluster={"brokers": 3}, **settings,
-        )  # fmt: skip
+            "mixed",
+            seed=1,
+            store=latest.parent,
+            keep_cluster="never",
+            say=lambda _: None,
+            duration_s=duration_s,
+            cluster={"brokers": 3},
+            **settings,
+        )
         runner.execute()
     return str(latest.resolve())
 

@@ -66,12 +66,29 @@ class Bench:
         """Return records a second by ProducerPerformance's own word."""
         given = {"bootstrap.servers": self.bootstrap, "acks": "all", **config}
         words = [
-            "docker", "run", "--rm", "--network", "host", "--entrypoint", "java", self.image,
-            "-Xmx512M", "-cp", "/opt/kafka/libs/*", "org.apache.kafka.tools.ProducerPerformance",
-            "--topic", TOPIC, "--num-records", str(self.records),
-            "--record-size", str(RECORD_BYTES), "--throughput", "-1",
-            "--producer-props", *(f"{name}={value}" for name, value in given.items()),
-        ]  # fmt: skip
+            "docker",
+            "run",
+            "--rm",
+            "--network",
+            "host",
+            "--entrypoint",
+            "java",
+            self.image,
+            "-Xmx512M",
+            "-cp",
+            "/opt/kafka/libs/*",
+            "org.apache.kafka.tools.ProducerPerformance",
+            "--topic",
+            TOPIC,
+            "--num-records",
+            str(self.records),
+            "--record-size",
+            str(RECORD_BYTES),
+            "--throughput",
+            "-1",
+            "--producer-props",
+            *(f"{name}={value}" for name, value in given.items()),
+        ]
         done = subprocess.run(words, capture_output=True, text=True, timeout=_LIMIT_S, check=False)
         return rate_of(done.stdout, self.records, done.stderr)
 
@@ -81,12 +98,18 @@ class Bench:
             share = self.records // self.processes
             started = [
                 subprocess.Popen(
-                    [sys.executable, "-m", "tests.bench.throughput",
-                     json.dumps([self.bootstrap, process, share, folder])],
-                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True,
+                    [
+                        sys.executable,
+                        "-m",
+                        "tests.bench.throughput",
+                        json.dumps([self.bootstrap, process, share, folder]),
+                    ],
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    start_new_session=True,
                 )
                 for process in range(self.processes)
-            ]  # fmt: skip
+            ]
             try:
                 for client in started:
                     assert client.stdout is not None

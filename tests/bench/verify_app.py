@@ -76,17 +76,25 @@ def write_app_run(path, ids):
     for process, is_final in ((400, False), (410, True)):
         _save_outputs(path, process, written, is_final=is_final)
     app = {
-        "command": "./billing", "input": TOPIC, "outputs": ["invoices"], "partitions": PARTITIONS,
+        "command": "./billing",
+        "input": TOPIC,
+        "outputs": ["invoices"],
+        "partitions": PARTITIONS,
         "guarantee": "exactly-once",
-    }  # fmt: skip
+    }
     run = json.loads((path / "run.json").read_text())
     (path / "run.json").write_text(json.dumps(run | {"app": app}))
     events = [
         {"event": "ready", "time_ns": -_END_NS},
-        {"event": "awaited", "time_ns": _END_NS, "due_ns": _END_NS, "outcome": "quiet",
-         "still_s": 90.0},
+        {
+            "event": "awaited",
+            "time_ns": _END_NS,
+            "due_ns": _END_NS,
+            "outcome": "quiet",
+            "still_s": 90.0,
+        },
         {"event": "read", "time_ns": _END_NS, "problems": []},
-    ]  # fmt: skip
+    ]
     (path / "app.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
 
 

@@ -35,9 +35,19 @@ REREADS = 4
 _S = 1_000_000_000
 _BATCH = 64
 _RECORD = np.dtype(
-    [("head", "u1", 4), ("delta", "u1"), ("key_size", "u1"), ("key", ">i8"), ("size", "u1", 2),
-     ("crc", "<u4"), ("mark", "S4"), ("value", "<i8"), ("padding", "u1", 84), ("headers", "u1")]
-)  # fmt: skip
+    [
+        ("head", "u1", 4),
+        ("delta", "u1"),
+        ("key_size", "u1"),
+        ("key", ">i8"),
+        ("size", "u1", 2),
+        ("crc", "<u4"),
+        ("mark", "S4"),
+        ("value", "<i8"),
+        ("padding", "u1", 84),
+        ("headers", "u1"),
+    ]
+)
 
 CHILD = """
 import json, sys, time

@@ -128,10 +128,14 @@ class LongRun:
             for from_ms, _, epoch, _, to_ms in self._spans(number):
                 for at_ms in range(from_ms + 500, to_ms, 1_000):
                     yield {
-                        "sample": "high-watermark", "topic": TOPIC, "partition": number,
-                        "asked_ns": at_ms * MS, "answered_ns": at_ms * MS,
-                        "offset": self.offset(at_ms), "leader_epoch": epoch,
-                    }  # fmt: skip
+                        "sample": "high-watermark",
+                        "topic": TOPIC,
+                        "partition": number,
+                        "asked_ns": at_ms * MS,
+                        "answered_ns": at_ms * MS,
+                        "offset": self.offset(at_ms),
+                        "leader_epoch": epoch,
+                    }
 
     def _readings(self, node, every_ms):
         for number in self.states:

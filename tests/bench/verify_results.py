@@ -91,11 +91,22 @@ assert table.cut().rows == {DUMP_ROWS}
 print(json.dumps({{"cpu_s": round(time.process_time() - begin_s, 2), "peak_mib": peak_mib()}}))
 """
 VALIDATE = (
-    "-m", "kafka_chaos", "validate", "--app", "true", "--app-input", "orders", "--app-output",
-    "totals", "--app-record", '{"customer": "customer-{key}", "cents": {int:1..500}}',
-    "--app-expect", "SELECT customer, sum(cents) AS total FROM orders GROUP BY customer",
-    "--app-actual", "SELECT key AS customer, total FROM latest_totals",
-)  # fmt: skip
+    "-m",
+    "kafka_chaos",
+    "validate",
+    "--app",
+    "true",
+    "--app-input",
+    "orders",
+    "--app-output",
+    "totals",
+    "--app-record",
+    '{"customer": "customer-{key}", "cents": {int:1..500}}',
+    "--app-expect",
+    "SELECT customer, sum(cents) AS total FROM orders GROUP BY customer",
+    "--app-actual",
+    "SELECT key AS customer, total FROM latest_totals",
+)
 
 
 def write_tables(folder, inputs):
@@ -143,9 +154,15 @@ def main(arguments):
         "validate / an empty PySpark program": round(validate_s / empty_s, 2),
     }
     document = {
-        "inputs": inputs, "verify": own, "duckdb": other, "bulk": bulk, "by_line": by_line,
-        "validate_s": validate_s, "empty_s": empty_s, "ratios": ratios,
-    }  # fmt: skip
+        "inputs": inputs,
+        "verify": own,
+        "duckdb": other,
+        "bulk": bulk,
+        "by_line": by_line,
+        "validate_s": validate_s,
+        "empty_s": empty_s,
+        "ratios": ratios,
+    }
     sys.stdout.write(json.dumps(document, indent=2) + "\n")
     wrong = sum(result["wrong"] != WRONG for result in (own, other))
     return exit_code(

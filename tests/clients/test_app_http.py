@@ -73,10 +73,17 @@ def test_only_accepted_requests_are_acknowledged_and_recorded(
         request.addfinalizer((relay := Relay([sys.executable])).close)
         ports = [relay.forward(0, ("127.0.0.1", port), RELAY_GREETING) for port in ports]
     settings = HttpFeederSettings(
-        **CLIENT, process=0, history=str(tmp_path / "feeder"), topic=FEED, partitions=1,
-        record_size_bytes=100, app_formats={"inputs": {FEED: {}}}, url=endpoint.url,
-        urls=[f"http://127.0.0.1:{port}" for port in ports], is_relayed=is_relayed,
-    )  # fmt: skip
+        **CLIENT,
+        process=0,
+        history=str(tmp_path / "feeder"),
+        topic=FEED,
+        partitions=1,
+        record_size_bytes=100,
+        app_formats={"inputs": {FEED: {}}},
+        url=endpoint.url,
+        urls=[f"http://127.0.0.1:{port}" for port in ports],
+        is_relayed=is_relayed,
+    )
     endpoint.switch(mode, 600)
 
     (feeder := HttpFeeder(settings)).send(1)

@@ -37,10 +37,19 @@ def workload(**flags):
 def send(kafka, folder, app, count, **config):
     """Return the sends of the history."""
     settings = ProducerProcessSettings(
-        run_id=RUN_ID, seed=1, process=0, history=str(folder / "sends"), topic=TOPIC,
-        bootstrap=kafka.bootstrap, partitions=PARTITIONS, record_size_bytes=100, config=config,
-        app_formats=asdict(app.formats), single_attempt=False, flush_s=60,
-    )  # fmt: skip
+        run_id=RUN_ID,
+        seed=1,
+        process=0,
+        history=str(folder / "sends"),
+        topic=TOPIC,
+        bootstrap=kafka.bootstrap,
+        partitions=PARTITIONS,
+        record_size_bytes=100,
+        config=config,
+        app_formats=asdict(app.formats),
+        single_attempt=False,
+        flush_s=60,
+    )
     (producer := SendingProducer(settings)).send(count)
     producer.finish(Control())
     return rows(settings.history, b"send")
@@ -52,8 +61,9 @@ def read(kafka, topic, count):
         consumer.assign([TopicPartition(topic, n, OFFSET_BEGINNING) for n in range(PARTITIONS)])
         wait_until(
             lambda: records.extend(consumer.consume(500, 0.1)) or len(records) >= count,
-            timeout_s=60, what="the records",
-        )  # fmt: skip
+            timeout_s=60,
+            what="the records",
+        )
     return records
 
 
@@ -65,9 +75,10 @@ def misplaced(kafka, records):
     )
     for record in records:
         producer.produce(
-            "other", key=record.key(),
+            "other",
+            key=record.key(),
             on_delivery=lambda _, sent: places.update({sent.key(): sent.partition()}),
-        )  # fmt: skip
+        )
     producer.flush(60)
     return [each.key() for each in records if each.partition() != places[each.key()]]
 

@@ -26,9 +26,12 @@ LINE_PROTO = 'syntax = "proto3"; message Line { string id = 1; }'
 PROTO = """syntax = "proto3"; import "line.proto"; import "google/protobuf/timestamp.proto";
 message Other {} message Order { string id = 1; Line line = 2; }"""
 FILES = {
-    "order.json": json.dumps(ORDER, indent=1), "order.avsc": json.dumps(AVRO, indent=2),
-    "line.avsc": json.dumps(LINE), "order.proto": PROTO, "line.proto": LINE_PROTO,
-}  # fmt: skip
+    "order.json": json.dumps(ORDER, indent=1),
+    "order.avsc": json.dumps(AVRO, indent=2),
+    "line.avsc": json.dumps(LINE),
+    "order.proto": PROTO,
+    "line.proto": LINE_PROTO,
+}
 
 
 def content(schema):
@@ -45,11 +48,15 @@ class Registry(HTTPServer):
 
     def add(self, subject, schema, references=()):
         """Each reference is a name and a subject, whose first version is meant."""
-        self.schemas.append({
-            "subject": subject, "id": 101 + len(self.schemas), "version": len(self.of(subject)) + 1,
-            "schema": schema if isinstance(schema, str) else json.dumps(schema),
-            "references": [{"name": n, "subject": s, "version": 1} for n, s in references],
-        })  # fmt: skip
+        self.schemas.append(
+            {
+                "subject": subject,
+                "id": 101 + len(self.schemas),
+                "version": len(self.of(subject)) + 1,
+                "schema": schema if isinstance(schema, str) else json.dumps(schema),
+                "references": [{"name": n, "subject": s, "version": 1} for n, s in references],
+            }
+        )
         return self.schemas[-1]
 
     def of(self, subject):
@@ -105,10 +112,17 @@ def prefix(tmp_path, registry):
         (tmp_path / name).write_text(text)
 
     def prepare(file, is_own=False, **flags):
-        formats = scenario_of({
-            "app": "./a", "app_input": "in", "app_output": "out", "app_record": '{"id": "{id}"}',
-            "app_schema": f"{tmp_path}/{file}", "app_registry": registry.url, **flags,
-        }).workload.formats  # fmt: skip
+        formats = scenario_of(
+            {
+                "app": "./a",
+                "app_input": "in",
+                "app_output": "out",
+                "app_record": '{"id": "{id}"}',
+                "app_schema": f"{tmp_path}/{file}",
+                "app_registry": registry.url,
+                **flags,
+            }
+        ).workload.formats
         return register_schemas(formats, registry.url, "0" * 16, is_own=is_own).prefixes["in"]
 
     return prepare

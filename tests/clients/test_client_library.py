@@ -45,9 +45,14 @@ def context(kafka: MockKafka, tmp_path: Path) -> Iterator[RunContext]:
     progress, access = Progress(), Access(kafka.bootstrap)
     made = RunContext(
         cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
-        run_dir=run_dir, run_id=RUN_ID, seed=7, topics=(TOPIC,), progress=progress,
-        phase=Phases(run_dir, progress), stop=threading.Event(),
-    )  # fmt: skip
+        run_dir=run_dir,
+        run_id=RUN_ID,
+        seed=7,
+        topics=(TOPIC,),
+        progress=progress,
+        phase=Phases(run_dir, progress),
+        stop=threading.Event(),
+    )
     yield made
     for client in made.clients:
         client.kill()

@@ -21,9 +21,12 @@ def test_each_forked_client_is_stopped_or_killed_alone(tmp_path):
 
     def start(spec):
         own = {
-            "run_id": RUN_ID, "seed": 1, "bootstrap": kafka.bootstrap, "process": spec.process,
+            "run_id": RUN_ID,
+            "seed": 1,
+            "bootstrap": kafka.bootstrap,
+            "process": spec.process,
             "history": str(tmp_path / f"{spec.process}.frames"),
-        }  # fmt: skip
+        }
         return start_together([(spec, {**spec.settings, **own})], run_dir, ClientRuntime(), forks)[
             0
         ]

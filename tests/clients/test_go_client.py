@@ -173,9 +173,13 @@ def test_committed_offsets_are_reported(made: Made) -> None:
 def test_an_assignment_is_reported_before_its_records(made: Made) -> None:
     produce(made(Producer), 3, 2)
     consumer = made(
-        Consumer, group_id="g", auto_offset_reset="earliest", session_timeout_ms=6_000,
-        heartbeat_interval_ms=500, enable_partition_eof=True,
-    )  # fmt: skip
+        Consumer,
+        group_id="g",
+        auto_offset_reset="earliest",
+        session_timeout_ms=6_000,
+        heartbeat_interval_ms=500,
+        enable_partition_eof=True,
+    )
     seen: list[Any] = []
 
     def assigned(asked: Consumer, places: list[TopicPartition]) -> None:
@@ -209,9 +213,13 @@ def test_partitions_move_within_a_group_and_questions_are_answered_meanwhile(
     def join() -> None:
         number = len(members)
         member = made(
-            Consumer, group_id="g", auto_offset_reset="earliest", session_timeout_ms=6_000,
-            heartbeat_interval_ms=200, partition_assignment_strategy=assignor,
-        )  # fmt: skip
+            Consumer,
+            group_id="g",
+            auto_offset_reset="earliest",
+            session_timeout_ms=6_000,
+            heartbeat_interval_ms=200,
+            partition_assignment_strategy=assignor,
+        )
         members.append(member)
 
         def revoked(asked: Consumer, places: list[TopicPartition]) -> None:

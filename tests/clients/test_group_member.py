@@ -290,9 +290,12 @@ def faked(
     (tmp_path / "history" / "raw").mkdir(parents=True)
     settings = {
         **member(commits, poll_records=4).settings,
-        "process": 200, "run_id": RUN_ID, "seed": 7, "bootstrap": "",
+        "process": 200,
+        "run_id": RUN_ID,
+        "seed": 7,
+        "bootstrap": "",
         "history": str(tmp_path / "history" / "raw" / "200.arrows"),
-    }  # fmt: skip
+    }
     made = ProcessingMember(read_settings(MemberSettings, settings), Control())
     return made, made.recorder
 
@@ -316,8 +319,10 @@ def test_a_rejected_commit_before_processing_rewinds_the_member(
 
     wanted = ("seek", "committed", "processed")
     assert told(tmp_path, recorder, *wanted) == [
-        ("seek", 0), ("committed", 4), *(("processed", offset) for offset in range(4)),
-    ]  # fmt: skip
+        ("seek", 0),
+        ("committed", 4),
+        *(("processed", offset) for offset in range(4)),
+    ]
 
 
 def test_a_member_does_not_process_a_partition_that_it_has_lost(
@@ -343,8 +348,9 @@ def test_a_member_that_commits_after_processing_commits_again_after_a_rejection(
 
     assert consumer.seeks == []
     assert told(tmp_path, recorder, "processed", "committed") == [
-        *(("processed", offset) for offset in range(4)), ("committed", 4),
-    ]  # fmt: skip
+        *(("processed", offset) for offset in range(4)),
+        ("committed", 4),
+    ]
 
 
 def test_a_fatal_error_after_a_failed_offset_fetch_is_recorded_once(

@@ -24,11 +24,19 @@ INIT_PRODUCER_ID = 22
 @pytest.fixture
 def producer(kafka, tmp_path):  # noqa: F811
     settings = ProducerProcessSettings(
-        run_id=RUN_ID, seed=1, process=0, history=str(tmp_path / "sends"), topic=TOPIC,
-        bootstrap=kafka.bootstrap, partitions=PARTITIONS, record_size_bytes=100,
-        config={"linger.ms": 300}, app_formats=asdict(workload(app_key="same").formats),
-        single_attempt=False, flush_s=60,
-    )  # fmt: skip
+        run_id=RUN_ID,
+        seed=1,
+        process=0,
+        history=str(tmp_path / "sends"),
+        topic=TOPIC,
+        bootstrap=kafka.bootstrap,
+        partitions=PARTITIONS,
+        record_size_bytes=100,
+        config={"linger.ms": 300},
+        app_formats=asdict(workload(app_key="same").formats),
+        single_attempt=False,
+        flush_s=60,
+    )
     return SendingProducer(settings)
 
 

@@ -93,8 +93,10 @@ def test_a_failed_commit_is_fatal_only_if_the_producer_is_unusable(
 
     error = raised.value.args[0]
     assert (error.name(), error.fatal(), error.txn_requires_abort()) == (
-        name, is_fatal, not is_fatal,
-    )  # fmt: skip
+        name,
+        is_fatal,
+        not is_fatal,
+    )
 
 
 def test_a_checksum_failure_is_a_bad_message(kafka, start):
@@ -115,5 +117,6 @@ def test_a_call_after_a_fatal_error_reports_that_error(kafka, start):
         with pytest.raises(KafkaException) as raised:
             call()
         assert (raised.value.args[0].name(), raised.value.args[0].fatal()) == (
-            "INVALID_TXN_STATE", True,
-        )  # fmt: skip
+            "INVALID_TXN_STATE",
+            True,
+        )

@@ -207,9 +207,15 @@ def test_a_sticky_producer_stays_with_a_partition_for_a_while(tmp_path: Path) ->
 
 def test_records_carry_headers_and_are_compressed(run: Run) -> None:
     workload = SendPoll(
-        partitions=PARTITIONS, producers=1, consumers=0, subscribers=0, rate_per_s=200,
-        compression="lz4", headers=3, record_size_bytes=10_000,
-    )  # fmt: skip
+        partitions=PARTITIONS,
+        producers=1,
+        consumers=0,
+        subscribers=0,
+        rate_per_s=200,
+        compression="lz4",
+        headers=3,
+        record_size_bytes=10_000,
+    )
     (spec,) = workload.clients(Contract())
     producer = run.start(spec)
     producer.await_total("ok", 20)
@@ -246,11 +252,20 @@ def here(
 ) -> SendingProducer:
     """Return a producer in this process."""
     settings = ProducerProcessSettings(
-        run_id=RUN_ID, seed=7, process=9, history=str(folder / "9.frames"),
-        bootstrap=bootstrap, topic=TOPIC, partitions=partitions, record_size_bytes=100,
-        quiet_s=quiet_s, life_s=life_s, single_attempt=False, flush_s=5.0,
+        run_id=RUN_ID,
+        seed=7,
+        process=9,
+        history=str(folder / "9.frames"),
+        bootstrap=bootstrap,
+        topic=TOPIC,
+        partitions=partitions,
+        record_size_bytes=100,
+        quiet_s=quiet_s,
+        life_s=life_s,
+        single_attempt=False,
+        flush_s=5.0,
         config={**producer_config(Contract()), "log_level": 0, **config},
-    )  # fmt: skip
+    )
     return SendingProducer(settings)
 
 

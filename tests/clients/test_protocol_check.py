@@ -28,8 +28,11 @@ REFERENCE = Path(__file__).parents[2] / "examples" / "clients" / "reference.py"
 def validate(*flags):
     done = subprocess.run(
         [sys.executable, "-m", "kafka_chaos", "validate", "--json", *flags],
-        capture_output=True, text=True, timeout=1500, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=1500,
+        check=False,
+    )
     return done.returncode, json.loads(done.stdout), done.stderr
 
 

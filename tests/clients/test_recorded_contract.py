@@ -102,9 +102,14 @@ def test_a_duplicate_is_unknown_unless_every_producer_may_write_one(producers, c
     options = OpOptions(contract=effective_contract(contract, producers))
     duplicate = OpFinding(count=1, permitted=True, why="retries", examples=())
     verdict = HistoryVerdict(
-        history="h", verdict=Verdict.VALID, reasons=(), described=None, options=options,
-        timing_s={}, anomalies={"duplicate": duplicate},
-    )  # fmt: skip
+        history="h",
+        verdict=Verdict.VALID,
+        reasons=(),
+        described=None,
+        options=options,
+        timing_s={},
+        anomalies={"duplicate": duplicate},
+    )
 
     assert options.permits("duplicate") is not None
     assert without_unearned_valid(verdict, contract, producers).verdict is expected

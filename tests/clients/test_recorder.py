@@ -46,9 +46,13 @@ def producer_of(kafka: MockKafka, recorder: Recorder, **config: Any) -> Producer
 
 def consumer_of(kafka: MockKafka, recorder: Recorder, **config: Any) -> Consumer:
     settings: dict[str, Any] = {
-        "bootstrap.servers": kafka.bootstrap, "group.id": "readers", "log_level": 0,
-        "auto.offset.reset": "earliest", "topic.metadata.refresh.interval.ms": 500, **config,
-    }  # fmt: skip
+        "bootstrap.servers": kafka.bootstrap,
+        "group.id": "readers",
+        "log_level": 0,
+        "auto.offset.reset": "earliest",
+        "topic.metadata.refresh.interval.ms": 500,
+        **config,
+    }
     return recorder.consumer(Consumer(settings))
 
 
@@ -60,8 +64,9 @@ def lines_of(path: Path, f: str = "", kind: str = "") -> list[Line]:
 
 def sends_of(path: Path, kind: str) -> list[tuple[str, int | None, int]]:
     """The key, offset and value of each send that completed so."""
-    sends = [mop for f in ("send", "txn") for line in lines_of(path, f, kind)
-             for mop in line["value"]]  # fmt: skip
+    sends = [
+        mop for f in ("send", "txn") for line in lines_of(path, f, kind) for mop in line["value"]
+    ]
     return sorted((key, offset, value) for _, key, (offset, value) in sends)
 
 
@@ -107,9 +112,12 @@ def test_all_that_was_acknowledged_and_read_is_in_the_history(
     producer, reported = producer_of(kafka, recorder), []
     for number in range(40):
         producer.produce(
-            TOPIC, b"the same", key=str(number), headers={"mine": b"1"},
+            TOPIC,
+            b"the same",
+            key=str(number),
+            headers={"mine": b"1"},
             on_delivery=lambda error, message: reported.append((error, message.offset())),
-        )  # fmt: skip
+        )
     assert producer.flush(120) == 0
     consumer = consumer_of(kafka, recorder)
     consumer.assign(ALL)
@@ -146,10 +154,13 @@ def test_a_closed_history_has_the_sends_of_a_producer_in_their_order(
     assert len({line["process"] for line in raw}) > 2
     sends = lines_of(recorder.path, "send")
     by_process = {
-        process: [line["value"][0][2][1] for line in sends
-                  if line["process"] == process and line["type"] == "ok"]
+        process: [
+            line["value"][0][2][1]
+            for line in sends
+            if line["process"] == process and line["type"] == "ok"
+        ]
         for process in {line["process"] for line in sends}
-    }  # fmt: skip
+    }
     assert sorted(map(len, by_process.values())) == [50, 50]
     assert all(values == sorted(values) for values in by_process.values())
     assert [line["type"] for line in sends] == ["invoke", "ok"] * 100
@@ -295,9 +306,15 @@ def test_transactions_end_as_one_op_each(kafka: MockKafka, recorder: Recorder) -
     txns = lines_of(recorder.path, "txn")
     assert lines_of(recorder.path, "send") == []
     assert [(line["type"], len(line["value"])) for line in txns] == [
-        ("invoke", 2), ("ok", 2), ("invoke", 2), ("fail", 2),
-        ("invoke", 2), ("ok", 2), ("invoke", 2), ("info", 2),
-    ]  # fmt: skip
+        ("invoke", 2),
+        ("ok", 2),
+        ("invoke", 2),
+        ("fail", 2),
+        ("invoke", 2),
+        ("ok", 2),
+        ("invoke", 2),
+        ("info", 2),
+    ]
     assert len({line["process"] for line in txns}) == 1
     assert [mop[2][0] for mop in txns[1]["value"]] == [0, 0]
     producer.abort_transaction(120)

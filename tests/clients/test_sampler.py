@@ -100,9 +100,14 @@ def test_high_watermarks_are_written_with_their_request_time(sample: Sample) -> 
     lines = sample(Cluster(), lambda: {ORDERS: WHOLE})
 
     assert kinds(lines, "high-watermark")[0] == {
-        "sample": "high-watermark", "asked_ns": 5, "answered_ns": 9, "topic": "orders",
-        "partition": 0, "offset": 40, "leader_epoch": 3,
-    }  # fmt: skip
+        "sample": "high-watermark",
+        "asked_ns": 5,
+        "answered_ns": 9,
+        "topic": "orders",
+        "partition": 0,
+        "offset": 40,
+        "leader_epoch": 3,
+    }
     assert kinds(lines, "isr-count") == []
 
 
@@ -128,8 +133,9 @@ def test_a_leader_is_queried_until_it_reports_its_small_isr(sample: Sample) -> N
 
     found = kinds(lines, "isr-count")
     assert [(line["broker"], line["partition"], line["count"]) for line in found] == [
-        (1, 0, 3), (1, 0, 1),
-    ]  # fmt: skip
+        (1, 0, 3),
+        (1, 0, 1),
+    ]
     assert len(cluster.asked) == 3
     assert "topic=orders" in cluster.asked[0][1]
 
@@ -165,9 +171,15 @@ def test_where_replicas_end_is_written_once_in_a_while(sample: Sample) -> None:
     (line,) = (line for line in lines if line["sample"] == "replica")
     assert line["asked_ns"] <= line["answered_ns"]
     assert line | {"asked_ns": 0, "answered_ns": 0} == {
-        "sample": "replica", "asked_ns": 0, "answered_ns": 0, "broker": 2, "topic": "orders",
-        "partition": 0, "log_end": 41, "high_watermark": None,
-    }  # fmt: skip
+        "sample": "replica",
+        "asked_ns": 0,
+        "answered_ns": 0,
+        "broker": 2,
+        "topic": "orders",
+        "partition": 0,
+        "log_end": 41,
+        "high_watermark": None,
+    }
 
 
 def test_leaders_report_their_high_watermarks() -> None:

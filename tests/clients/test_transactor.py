@@ -17,9 +17,16 @@ from workloads.clients.transactor import MAX_WAIT_S, Transactor, TransactorSetti
 from workloads.transactional import Transactional
 
 WORKLOAD = Transactional(
-    partitions=PARTITIONS, producers=1, transformers=1, consumers=0, uncommitted=0, subscribers=0,
-    rate_per_s=200, abort_share=0.3, takeover_share=0.0,
-)  # fmt: skip
+    partitions=PARTITIONS,
+    producers=1,
+    transformers=1,
+    consumers=0,
+    uncommitted=0,
+    subscribers=0,
+    rate_per_s=200,
+    abort_share=0.3,
+    takeover_share=0.0,
+)
 SENDING, POLLING = WORKLOAD.clients(Contract())
 
 
@@ -192,10 +199,21 @@ def here(
     raw = folder / "history" / "raw"
     raw.mkdir(parents=True)
     settings = TransactorSettings(
-        run_id=RUN_ID, seed=7, process=5, history=str(raw / "5.frames"), bootstrap="",
-        topic=TOPIC, partitions=PARTITIONS, record_size_bytes=100, transactional_id="one",
-        most_sends=3, abort_share=0.0, takeover_share=takeover_share, timeout_s=60, think_s=think_s,
-    )  # fmt: skip
+        run_id=RUN_ID,
+        seed=7,
+        process=5,
+        history=str(raw / "5.frames"),
+        bootstrap="",
+        topic=TOPIC,
+        partitions=PARTITIONS,
+        record_size_bytes=100,
+        transactional_id="one",
+        most_sends=3,
+        abort_share=0.0,
+        takeover_share=takeover_share,
+        timeout_s=60,
+        think_s=think_s,
+    )
     transactor = Transactor(settings, control)
     transactor.open()
     return transactor

@@ -44,9 +44,11 @@ def recorder(tmp_path: Path) -> TxnRecorder:
 @pytest.fixture
 def consumer(kafka: MockKafka, recorder: TxnRecorder) -> TxnConsumer:
     config = {
-        **consumer_config("read_committed"), "bootstrap.servers": kafka.bootstrap,
-        "group.id": GROUP, "log_level": 0,
-    }  # fmt: skip
+        **consumer_config("read_committed"),
+        "bootstrap.servers": kafka.bootstrap,
+        "group.id": GROUP,
+        "log_level": 0,
+    }
     return TxnConsumer(config, recorder, topic=TOPIC, partitions=PARTITIONS)
 
 

@@ -97,13 +97,35 @@ def running_guest(images: Sequence[str], folder: Path) -> Iterator[str]:
     (port,) = free_ports(1)
     forward = f"tcp:127.0.0.1:{port}-:{ENGINE_PORT}"
     command = [
-        "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64", "-smp", "1", "-m", "3072",
-        "-display", "none", "-monitor", "none", "-no-reboot", "-serial", f"file:{console}",
-        "-kernel", system / "vmlinuz", "-initrd", system / "initrd", "-append", KERNEL_ARGUMENTS,
-        "-drive", f"file={system / 'root.img'},format=raw,if=virtio,cache=unsafe,snapshot=on",
-        "-drive", f"file={archive},format=raw,if=virtio,readonly=on",
-        "-nic", f"user,model=virtio-net-pci,restrict=on,hostfwd={forward}",
-    ]  # fmt: skip
+        "qemu-system-x86_64",
+        "-accel",
+        "tcg",
+        "-cpu",
+        "qemu64",
+        "-smp",
+        "1",
+        "-m",
+        "3072",
+        "-display",
+        "none",
+        "-monitor",
+        "none",
+        "-no-reboot",
+        "-serial",
+        f"file:{console}",
+        "-kernel",
+        system / "vmlinuz",
+        "-initrd",
+        system / "initrd",
+        "-append",
+        KERNEL_ARGUMENTS,
+        "-drive",
+        f"file={system / 'root.img'},format=raw,if=virtio,cache=unsafe,snapshot=on",
+        "-drive",
+        f"file={archive},format=raw,if=virtio,readonly=on",
+        "-nic",
+        f"user,model=virtio-net-pci,restrict=on,hostfwd={forward}",
+    ]
     host = f"tcp://127.0.0.1:{port}"
     with subprocess.Popen(command, stdin=subprocess.DEVNULL) as qemu:
 

@@ -71,18 +71,28 @@ def running_host(kind, images, folder):
         each.mkdir()
     inherited = {name: value for name, value in os.environ.items() if "DOCKER" not in name}
     variables = inherited | {
-        "CI": "1", "PATH": f"{tools}:{os.environ['PATH']}", "DOCKER_CONFIG": str(folder / "cli"),
+        "CI": "1",
+        "PATH": f"{tools}:{os.environ['PATH']}",
+        "DOCKER_CONFIG": str(folder / "cli"),
         "DOCKER_HOST": f"unix://{sockets}/engine.sock",
-    }  # fmt: skip
+    }
     with _user_machine() as pid, (folder / "engine.log").open("w") as log:
         host = Host(kind, ("nsenter", f"--target={pid}", "--mount", "--net", "--pid"), variables)
         is_local = kind in ("local", "podman")
         shared = (CHECKOUT, tempfile.gettempdir()) if is_local else ()
         daemon = _podman(system, sockets) if kind == "podman" else _docker(kind, sockets)
         engine = host.start(
-            *_NAMESPACES, *["--net"] * (not is_local), HERE / "enter-root", system / "root",
-            *shared, sockets, "--", *daemon, stdout=log, stderr=log,
-        )  # fmt: skip
+            *_NAMESPACES,
+            *["--net"] * (not is_local),
+            HERE / "enter-root",
+            system / "root",
+            *shared,
+            sockets,
+            "--",
+            *daemon,
+            stdout=log,
+            stderr=log,
+        )
         helpers = []
         try:
             first = _first_process(engine)
@@ -91,8 +101,10 @@ def running_host(kind, images, folder):
                 host = _over_tls(host, _inner_pid(first), sockets)
             wait_until(
                 lambda: host.run("docker", "version").returncode == 0 and _is_served(sockets, kind),
-                timeout_s=120, interval_s=0.5, what=f"the engine; see {log.name}",
-            )  # fmt: skip
+                timeout_s=120,
+                interval_s=0.5,
+                what=f"the engine; see {log.name}",
+            )
             _load(host, images, folder)
             if kind == "desktop":
                 network = f"/proc/{_inner_pid(first)}/ns/net"
@@ -127,13 +139,21 @@ def _docker(kind, sockets):
     if kind == "dind":
         _write_certificates(sockets)
         listener = [
-            "--host=tcp://0.0.0.0:2376", "--tlsverify", f"--tlscacert={sockets}/ca.pem",
-            f"--tlscert={sockets}/cert.pem", f"--tlskey={sockets}/key.pem",
-        ]  # fmt: skip
+            "--host=tcp://0.0.0.0:2376",
+            "--tlsverify",
+            f"--tlscacert={sockets}/ca.pem",
+            f"--tlscert={sockets}/cert.pem",
+            f"--tlskey={sockets}/key.pem",
+        ]
     return [
-        "prlimit", "--nofile=1024:", "env", "DOCKER_MIN_API_VERSION=1.44", "dockerd",
-        f"--config-file={sockets}/daemon.json", *listener,
-    ]  # fmt: skip
+        "prlimit",
+        "--nofile=1024:",
+        "env",
+        "DOCKER_MIN_API_VERSION=1.44",
+        "dockerd",
+        f"--config-file={sockets}/daemon.json",
+        *listener,
+    ]
 
 
 def _podman(system, sockets):
@@ -179,11 +199,12 @@ def _over_tls(host, engine_pid, certificates):
         host.check(*prefix, "ip", "address", "add", f"{address}/30", "dev", name)
         host.check(*prefix, "ip", "link", "set", name, "up")
     variables = {
-        "DOCKER_HOST": f"tcp://{_ENGINE_ADDRESS}:2376", "DOCKER_TLS_VERIFY": "1",
+        "DOCKER_HOST": f"tcp://{_ENGINE_ADDRESS}:2376",
+        "DOCKER_TLS_VERIFY": "1",
         "DOCKER_CERT_PATH": str(certificates),
         # As in an image that trusts a company's proxy.
         "REQUESTS_CA_BUNDLE": "/etc/ssl/certs/ca-certificates.crt",
-    }  # fmt: skip
+    }
     return replace(host, variables=host.variables | variables)
 
 

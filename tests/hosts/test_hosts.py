@@ -47,9 +47,12 @@ print(peers[-1].address, peers[-1].port)
 """
 DIRECT, RELAYED = "directly", "through a relay"
 ROUTES = {
-    "local": (DIRECT, DIRECT), "podman": (DIRECT, DIRECT), "desktop": (DIRECT, RELAYED),
-    "socket": (RELAYED, RELAYED), "dind": (RELAYED, RELAYED),
-}  # fmt: skip
+    "local": (DIRECT, DIRECT),
+    "podman": (DIRECT, DIRECT),
+    "desktop": (DIRECT, RELAYED),
+    "socket": (RELAYED, RELAYED),
+    "dind": (RELAYED, RELAYED),
+}
 
 
 def labelled(host):
@@ -114,9 +117,21 @@ def test_a_compose_file_with_mounted_files(host, tmp_path, foreign_image):
     (tmp_path / "compose.yaml").write_text(yaml.safe_dump(document))
 
     done = host.run(
-        *CLI, "run", "--compose", tmp_path / "compose.yaml", "--faults", "client_link",
-        "--hold", "3s-4s", "--duration", "15s", "--seed", "1", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--compose",
+        tmp_path / "compose.yaml",
+        "--faults",
+        "client_link",
+        "--hold",
+        "3s-4s",
+        "--duration",
+        "15s",
+        "--seed",
+        "1",
+        "--store",
+        tmp_path,
+    )
 
     figures = verdict_of(done, tmp_path).adequacy["invariants-checked"]["figures"]
     assert figures["not_checked"]["unsafe-high-watermark"] == "the nodes ran without the sampler"
@@ -192,10 +207,15 @@ def write_service(folder):
     intake = {"build": "intake", "init": True, "depends_on": ["kafka"]}
     document = {"services": {"kafka": services["kafka"], "intake": intake}}
     scenario = {
-        "compose": "compose.yaml", "app-service": "intake", "brokers": 3, "rate": 50,
-        "app-feed": "http://intake:8000/payments", "app-output": "payments",
-        "app-cases": "kill-before-produce", "app-stuck-after": "20s",
-    }  # fmt: skip
+        "compose": "compose.yaml",
+        "app-service": "intake",
+        "brokers": 3,
+        "rate": 50,
+        "app-feed": "http://intake:8000/payments",
+        "app-output": "payments",
+        "app-cases": "kill-before-produce",
+        "app-stuck-after": "20s",
+    }
     (folder / "compose.yaml").write_text(yaml.safe_dump(document))
     (folder / "scenario.yaml").write_text(yaml.safe_dump(scenario))
     return folder / "scenario.yaml"
@@ -213,9 +233,21 @@ def test_a_disk_fault(host, tmp_path):
     only_in(host, "podman")
 
     done = host.run(
-        *CLI, "run", "--brokers", "3", "--faults", "disk_stall", "--hold", "3s-4s",
-        "--duration", "15s", "--seed", "1", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--brokers",
+        "3",
+        "--faults",
+        "disk_stall",
+        "--hold",
+        "3s-4s",
+        "--duration",
+        "15s",
+        "--seed",
+        "1",
+        "--store",
+        tmp_path,
+    )
 
     assert [fault.proven for fault in verdict_of(done, tmp_path).faults][:1] == [True]
 
@@ -253,8 +285,10 @@ def test_clean_leaves_the_live_run_of_another_job(host):
     assert "another machine or job" in host.run(*CLI, "clean").stderr
     wait_until(
         lambda: host.check(sys.executable, "-c", clean_later) and not labelled(host),
-        timeout_s=60, interval_s=1, what="the dead job's cluster to be removed",
-    )  # fmt: skip
+        timeout_s=60,
+        interval_s=1,
+        what="the dead job's cluster to be removed",
+    )
 
 
 def test_the_script_of_the_ci_recipes(host, tmp_path):
@@ -264,15 +298,23 @@ def test_the_script_of_the_ci_recipes(host, tmp_path):
     constraints = CHECKOUT / "constraints.txt"
     subprocess.run([*pip, "-w", wheels, "-c", constraints, CHECKOUT], check=True)
     scenario = {
-        "app": f"{BILLING} --auto-commit", "app-input": "orders",
-        "app-output": "invoices", "app-cases": "kill-before-produce", "app-stuck-after": "20s",
-    }  # fmt: skip
+        "app": f"{BILLING} --auto-commit",
+        "app-input": "orders",
+        "app-output": "invoices",
+        "app-cases": "kill-before-produce",
+        "app-stuck-after": "20s",
+    }
     (tmp_path / "chaos.yaml").write_text(yaml.safe_dump(scenario))
 
     done = host.run(
-        EXAMPLES / "ci" / "run-scenario", max(wheels.glob("kafka_chaos-*.whl")), "chaos.yaml",
-        cwd=tmp_path, PIP_NO_INDEX="1", PIP_FIND_LINKS=str(wheels), PIP_CONSTRAINT=str(constraints),
-    )  # fmt: skip
+        EXAMPLES / "ci" / "run-scenario",
+        max(wheels.glob("kafka_chaos-*.whl")),
+        "chaos.yaml",
+        cwd=tmp_path,
+        PIP_NO_INDEX="1",
+        PIP_FIND_LINKS=str(wheels),
+        PIP_CONSTRAINT=str(constraints),
+    )
 
     results = tmp_path / "kafka-chaos-results"
     assert done.returncode == 1, done.stderr

@@ -20,10 +20,14 @@ def scenario(folder, *steps, **settings):
     """Write a scenario file. A step is a fault, its target and its hold in seconds."""
     path = folder / "scenario.yaml"
     listed = [
-        {"at": f"{2 + number * 0.1 + sum(s[2] for s in steps[:number])}s", "fault": fault,
-         "target": target, "hold": f"{hold_s}s"}
+        {
+            "at": f"{2 + number * 0.1 + sum(s[2] for s in steps[:number])}s",
+            "fault": fault,
+            "target": target,
+            "hold": f"{hold_s}s",
+        }
         for number, (fault, target, hold_s) in enumerate(steps)
-    ]  # fmt: skip
+    ]
     duration = f"{3 + sum(hold_s for _, _, hold_s in steps)}s"
     path.write_text(
         yaml.safe_dump({"duration": duration, "rate": 100, **settings, "steps": listed})

@@ -118,17 +118,24 @@ def remove(nodes, namespace):
 def _shared(namespace):
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     return [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}},
         {
-            "apiVersion": "v1", "kind": "Secret", "stringData": {"client.properties": CLIENT},
+            "apiVersion": "v1",
+            "kind": "Namespace",
+            "metadata": {"name": namespace, "labels": labels},
+        },
+        {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "stringData": {"client.properties": CLIENT},
             "metadata": {"name": "kafka-chaos", "namespace": namespace},
         },
         {
-            "apiVersion": "policy/v1", "kind": "PodDisruptionBudget",
+            "apiVersion": "policy/v1",
+            "kind": "PodDisruptionBudget",
             "metadata": {"name": "kafka", "namespace": namespace},
             "spec": {"maxUnavailable": 1, "selector": {"matchLabels": {"app": "kafka"}}},
         },
-    ]  # fmt: skip
+    ]
 
 
 def _stateful_set(
@@ -136,12 +143,17 @@ def _stateful_set(
 ):
     labels, metadata = {"app": name}, {"name": name, "namespace": namespace}
     variables = {
-        "FIRST_ID": "0", "SERVICE": f"{name}.{namespace}.svc", "KC_CONFIG": "/tmp/server.properties",
-        "KC_CLUSTER_ID": "a2Fma2EtY2hhb3MtdGVzdA", **variables,
-    }  # fmt: skip
+        "FIRST_ID": "0",
+        "SERVICE": f"{name}.{namespace}.svc",
+        "KC_CONFIG": "/tmp/server.properties",
+        "KC_CLUSTER_ID": "a2Fma2EtY2hhb3MtdGVzdA",
+        **variables,
+    }
     folders = {"data": "/data", "log": "/var/log/kafka", "tmp": "/tmp"}
     container = {
-        "name": "server", "image": image, "command": ["bash", "-c", _START + start],
+        "name": "server",
+        "image": image,
+        "command": ["bash", "-c", _START + start],
         "env": [{"name": key, "value": value} for key, value in variables.items()],
         "volumeMounts": [{"name": key, "mountPath": path} for key, path in folders.items()],
         "readinessProbe": {
@@ -149,36 +161,47 @@ def _stateful_set(
             "periodSeconds": 1,
         },
         "securityContext": {
-            "allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]},
+            "allowPrivilegeEscalation": False,
+            "capabilities": {"drop": ["ALL"]},
             "readOnlyRootFilesystem": True,
         },
-    }  # fmt: skip
+    }
     apart = {"labelSelector": {"matchLabels": labels}, "topologyKey": "kubernetes.io/hostname"}
     pod = {
         "containers": [container],
         "volumes": [{"name": key, "emptyDir": {}} for key in list(folders)[is_kept:]],
-        "affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}},
+        "affinity": {
+            "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}
+        },
         "securityContext": {
-            "runAsNonRoot": True, "runAsUser": 1001, "fsGroup": 1001,
+            "runAsNonRoot": True,
+            "runAsUser": 1001,
+            "fsGroup": 1001,
             "seccompProfile": {"type": "RuntimeDefault"},
         },
-    }  # fmt: skip
+    }
     claim = {
         "metadata": {"name": "data"},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
     }
     return [
         {
-            "apiVersion": "v1", "kind": "Service", "metadata": metadata,
+            "apiVersion": "v1",
+            "kind": "Service",
+            "metadata": metadata,
             "spec": {"clusterIP": "None", "selector": labels, "publishNotReadyAddresses": True},
         },
         {
-            "apiVersion": "apps/v1", "kind": "StatefulSet",
+            "apiVersion": "apps/v1",
+            "kind": "StatefulSet",
             "metadata": {**metadata, "labels": {CONSENT_LABEL: "true"}},
             "spec": {
-                "serviceName": name, "replicas": replicas, "podManagementPolicy": "Parallel",
-                "selector": {"matchLabels": labels}, "volumeClaimTemplates": [claim] * is_kept,
+                "serviceName": name,
+                "replicas": replicas,
+                "podManagementPolicy": "Parallel",
+                "selector": {"matchLabels": labels},
+                "volumeClaimTemplates": [claim] * is_kept,
                 "template": {"metadata": {"labels": labels}, "spec": pod},
             },
         },
-    ]  # fmt: skip
+    ]

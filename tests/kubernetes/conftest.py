@@ -53,10 +53,17 @@ class User:
     def start(self, *words):
         variables = {"KUBECONFIG": self.kubeconfig, "PYTHONPATH": CHECKOUT}
         return self.nodes.start(
-            sys.executable, "-m", "kafka_chaos", "run", *words, *self.cluster,
-            "--store", self.store,
-            variables=variables, stderr=subprocess.DEVNULL,
-        )  # fmt: skip
+            sys.executable,
+            "-m",
+            "kafka_chaos",
+            "run",
+            *words,
+            *self.cluster,
+            "--store",
+            self.store,
+            variables=variables,
+            stderr=subprocess.DEVNULL,
+        )
 
     def kubectl(self, *words):
         return self.nodes.kubectl("--namespace", self.namespace, *words)

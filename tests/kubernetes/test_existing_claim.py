@@ -14,8 +14,11 @@ def test_a_claim_without_a_template_is_not_deleted(nodes, broker_image, agent_im
 
         _, verdict = user.run(
             scenario(tmp_path, ("volume_loss", "id(0)", 1)),
-            "--replication-factor", "1", "--min-isr", "1",
-        )  # fmt: skip
+            "--replication-factor",
+            "1",
+            "--min-isr",
+            "1",
+        )
 
         assert verdict["verdict"] == "UNKNOWN"
         assert "The claim existing comes from no template" in verdict["faults"][0]["error"]

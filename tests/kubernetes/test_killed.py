@@ -30,10 +30,15 @@ def host_of(user, pod):
 @pytest.mark.parametrize(
     ("fault", "has_agent"),
     [
-        ("pod_delete", False), ("broker_pause", False), ("node_drain", False), ("partition", True),
-        ("latency", True), ("gc_pause", True), ("broker_kill", True),
+        ("pod_delete", False),
+        ("broker_pause", False),
+        ("node_drain", False),
+        ("partition", True),
+        ("latency", True),
+        ("gc_pause", True),
+        ("broker_kill", True),
     ],
-)  # fmt: skip
+)
 def test_nothing_stays_after_the_harness_is_killed(user, agent_image, tmp_path, fault, has_agent):
     plan = scenario(tmp_path, (fault, BROKER, 12))
     with user.start(

@@ -191,10 +191,16 @@ def test_a_program_gets_the_whole_checklist_without_agents(user, has_bug):
 @pytest.mark.usefixtures("without_credentials")
 def test_the_example_of_the_pytest_fixtures_passes(user, agent_image):
     done = user.python(
-        "-m", "pytest", CHECKOUT / "examples/test_orders_survive.py", "-p", "no:cacheprovider",
-        f"--chaos-kubernetes={user.target}", "--chaos-context=test",
-        f"--chaos-agent-image={agent_image}", f"--chaos-store={user.store}",
-    )  # fmt: skip
+        "-m",
+        "pytest",
+        CHECKOUT / "examples/test_orders_survive.py",
+        "-p",
+        "no:cacheprovider",
+        f"--chaos-kubernetes={user.target}",
+        "--chaos-context=test",
+        f"--chaos-agent-image={agent_image}",
+        f"--chaos-store={user.store}",
+    )
 
     assert done.returncode == 0, done.stdout
     assert leftovers(user) == []
@@ -203,9 +209,12 @@ def test_the_example_of_the_pytest_fixtures_passes(user, agent_image):
 def test_the_cron_job_runs_a_night_and_keeps_its_reports(user, harness_image):
     text = (CHECKOUT / "examples/kubernetes/cronjob.yaml").read_text()
     for old, new in {
-        "namespace: kafka": f"namespace: {user.namespace}", "kafka/my-cluster": user.target,
-        "REGISTRY/kafka-chaos": harness_image, "2h": "4m", "duration: 5m": "duration: 20s",
-    }.items():  # fmt: skip
+        "namespace: kafka": f"namespace: {user.namespace}",
+        "kafka/my-cluster": user.target,
+        "REGISTRY/kafka-chaos": harness_image,
+        "2h": "4m",
+        "duration: 5m": "duration: 20s",
+    }.items():
         text = text.replace(old, new)
     *others, cron_job = yaml.safe_load_all(text)
     pod = cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]

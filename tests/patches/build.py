@@ -52,13 +52,35 @@ def build_patch(kafka: str, edits: Sequence[Edit], target: Path) -> None:
         shutil.copy(_PROGRAM, work)
         owner = work.stat()
         result = run(
-            ["docker", "run", "--rm", "--network", "none", "--label", "kafka-chaos=1",
-             "--user", f"{owner.st_uid}:{owner.st_gid}", "--volume", f"{jars}:/libs:ro",
-             "--volume", f"{work}:/work", "--entrypoint", "nice", compiler,
-             "java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xverify:all",
-             "-cp", f"/libs/{javassist.name}", f"/work/{_PROGRAM.name}", "/libs", "/work"],
+            [
+                "docker",
+                "run",
+                "--rm",
+                "--network",
+                "none",
+                "--label",
+                "kafka-chaos=1",
+                "--user",
+                f"{owner.st_uid}:{owner.st_gid}",
+                "--volume",
+                f"{jars}:/libs:ro",
+                "--volume",
+                f"{work}:/work",
+                "--entrypoint",
+                "nice",
+                compiler,
+                "java",
+                "-XX:TieredStopAtLevel=1",
+                "-XX:+UseSerialGC",
+                "-Xverify:all",
+                "-cp",
+                f"/libs/{javassist.name}",
+                f"/work/{_PROGRAM.name}",
+                "/libs",
+                "/work",
+            ],
             timeout_s=_LIMIT_S,
-        )  # fmt: skip
+        )
         if result.returncode == _REJECTED:
             raise UsageError(f"Cannot patch Kafka {kafka}. {result.stderr.strip()}")
         if result.returncode != 0:

@@ -14,9 +14,14 @@ OBSERVER = 410
 def spec(guarantee="at-least-once", *, source=TOPIC, outputs=(OUTPUT,), ordered=False, **more):
     """Return the `meta` of a story."""
     app = {
-        "command": "./billing", "input": source, "outputs": list(outputs), "partitions": 2,
-        "guarantee": guarantee, "ordered": ordered, **more,
-    }  # fmt: skip
+        "command": "./billing",
+        "input": source,
+        "outputs": list(outputs),
+        "partitions": 2,
+        "guarantee": guarantee,
+        "ordered": ordered,
+        **more,
+    }
     return {"app": app}
 
 
@@ -38,15 +43,19 @@ def outputs(*records, topic=OUTPUT, partition=0, seen_s=None):
     """
     rows = [
         {
-            "process": OBSERVER + (topic == DUMP), "is_final": seen_s is None, "topic": topic,
-            "partition": partition, "offset": offset, "key": None,
+            "process": OBSERVER + (topic == DUMP),
+            "is_final": seen_s is None,
+            "topic": topic,
+            "partition": partition,
+            "offset": offset,
+            "key": None,
             "payload": ",".join(id_of("0" * 8, value) for value in values).encode(),
             "ids": list(dict.fromkeys(values)),
             "time_ns": ns(910 if seen_s is None else seen_s),
         }
         for offset, each in enumerate(records)
         for values in [[value_of(1, n) for n in (each if isinstance(each, tuple) else (each,))]]
-    ]  # fmt: skip
+    ]
     return Op("output", tuple(rows))
 
 
@@ -60,8 +69,12 @@ def baseline(*rule, until_s=201.5, **more):
     """Return the line that ends the baseline, by default after two of `inputs`."""
     rule = [list(names) for names in rule or [[OUTPUT]]]
     return {
-        "event": "baseline", "time_ns": ns(until_s), "until_ns": ns(until_s), "rule": rule, **more
-    }  # fmt: skip
+        "event": "baseline",
+        "time_ns": ns(until_s),
+        "until_ns": ns(until_s),
+        "rule": rule,
+        **more,
+    }
 
 
 def control(*rule, from_s=199, **more):

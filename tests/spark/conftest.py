@@ -18,10 +18,17 @@ from verifiers.run_folder.shared_job import JobRun
 from verifiers.spark.session import open_session
 
 SLOWEST_FIRST = (
-    "test_stories.py", "test_self_test.py", "test_several.py", "test_verify.py",
-    "test_op_reference.py", "test_op_plots.py", "test_op_metrics.py", "test_run_reference.py",
-    "test_op_histories.py", "test_worse_runs.py",
-)  # fmt: skip
+    "test_stories.py",
+    "test_self_test.py",
+    "test_several.py",
+    "test_verify.py",
+    "test_op_reference.py",
+    "test_op_plots.py",
+    "test_op_metrics.py",
+    "test_run_reference.py",
+    "test_op_histories.py",
+    "test_worse_runs.py",
+)
 """Workers take files in this order, the others after: no long one is left to the end."""
 
 

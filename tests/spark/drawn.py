@@ -95,12 +95,18 @@ class _Draw:
             partition = None
         self.drawn.send.append(
             {
-                "process": process, "op": op, "type": outcome, "partition": partition,
-                "offset": offset if told and partition is not None else None, "value": value,
-                "invoke_ns": begin_ns, "complete_ns": self.tick(),
-                "error": None if outcome == "ok" else "drawn", "txn": txn,
+                "process": process,
+                "op": op,
+                "type": outcome,
+                "partition": partition,
+                "offset": offset if told and partition is not None else None,
+                "value": value,
+                "invoke_ns": begin_ns,
+                "complete_ns": self.tick(),
+                "error": None if outcome == "ok" else "drawn",
+                "txn": txn,
             }
-        )  # fmt: skip
+        )
         if self.odd(0.5):
             self.event(process, "error", op=op + 1)
 
@@ -120,12 +126,16 @@ class _Draw:
                 self.event(TRANSACTOR, "takeover", op=number)
             self.drawn.txn.append(
                 {
-                    "process": TRANSACTOR, "txn": number, "type": kind,
+                    "process": TRANSACTOR,
+                    "txn": number,
+                    "type": kind,
                     # Some were begun while the ones before them were still going on.
                     "invoke_ns": begin_ns - self.chance.choice((0, 0, 3)) * _STEP_NS,
-                    "complete_ns": self.tick(), "committing": kind != "fail", "error": None,
+                    "complete_ns": self.tick(),
+                    "committing": kind != "fail",
+                    "error": None,
                 }
-            )  # fmt: skip
+            )
         # Producers that were overtaken: neighbours change places.
         for records in self.log.values():
             if len(records) > 1 and self.odd(4):
@@ -140,8 +150,11 @@ class _Draw:
     # -- consumers -------------------------------------------------------------------------------
 
     def visible(self, process: int) -> dict[int, list[tuple[int, int]]]:
-        aborted = {one["value"] for one in self.drawn.send if one["txn"] is not None
-                   and one["type"] == "fail"}  # fmt: skip
+        aborted = {
+            one["value"]
+            for one in self.drawn.send
+            if one["txn"] is not None and one["type"] == "fail"
+        }
         hidden = set() if process == UNCOMMITTED or self.odd() else aborted
         return {p: [one for one in log if one[1] not in hidden] for p, log in self.log.items()}
 
@@ -154,9 +167,13 @@ class _Draw:
                 partition = self.chance.choice((None, *_PARTITIONS)) if f != "crash" else None
                 sought = self.chance.choice((None, 0, 1, 2)) if f == "seek" else None
                 self.event(
-                    process, f, op=op if f == "rebalance" else None, partition=partition,
-                    offset=sought, detail="assigned" if f == "rebalance" else None,
-                )  # fmt: skip
+                    process,
+                    f,
+                    op=op if f == "rebalance" else None,
+                    partition=partition,
+                    offset=sought,
+                    detail="assigned" if f == "rebalance" else None,
+                )
                 if self.chance.random() < 0.5:
                     places = dict.fromkeys(_PARTITIONS, 0)
             time_ns, position = self.tick(), 0
@@ -170,9 +187,16 @@ class _Draw:
                 offset, value = seen[partition][places[partition]]
                 places[partition] += 1
                 self.read(
-                    self.drawn.poll, process, op, position, partition, offset, value,
-                    time_ns=time_ns, txn=txn,
-                )  # fmt: skip
+                    self.drawn.poll,
+                    process,
+                    op,
+                    position,
+                    partition,
+                    offset,
+                    value,
+                    time_ns=time_ns,
+                    txn=txn,
+                )
                 position += 1
 
     def read(
@@ -195,11 +219,17 @@ class _Draw:
             shown = value_of(self.chance.choice((1, 2, 7)), self.chance.randrange(8))
         rows.append(
             {
-                "process": process, "op": op, "position": position, "partition": partition,
-                "offset": offset, "value": None if problem == "format" else shown,
-                "time_ns": time_ns, "problem": problem, "txn": txn,
+                "process": process,
+                "op": op,
+                "position": position,
+                "partition": partition,
+                "offset": offset,
+                "value": None if problem == "format" else shown,
+                "time_ns": time_ns,
+                "problem": problem,
+                "txn": txn,
             }
-        )  # fmt: skip
+        )
 
     # -- groups ----------------------------------------------------------------------------------
 
@@ -225,9 +255,15 @@ class _Draw:
                 due = [one for one in seen[partition] if one[0] >= position[partition]][:2]
                 for number, (offset, value) in enumerate(due):
                     self.read(
-                        self.drawn.poll, process, op, number, partition, offset, value,
+                        self.drawn.poll,
+                        process,
+                        op,
+                        number,
+                        partition,
+                        offset,
+                        value,
                         time_ns=time_ns,
-                    )  # fmt: skip
+                    )
                 for offset, _ in due:
                     if not self.odd():
                         self.event(process, "processed", op=op, partition=partition, offset=offset)
@@ -253,16 +289,25 @@ class _Draw:
                 if offset < reached and not self.odd():
                     for _ in range(1 + self.odd(0.3)):
                         self.read(
-                            self.drawn.final, READER, 0, position, partition, offset, value,
+                            self.drawn.final,
+                            READER,
+                            0,
+                            position,
+                            partition,
+                            offset,
+                            value,
                             time_ns=self.tick(),
-                        )  # fmt: skip
+                        )
                         position += 1
             self.drawn.ends.append(
                 {
-                    "partition": partition, "low": 0, "high": high, "reached": reached,
+                    "partition": partition,
+                    "low": 0,
+                    "high": high,
+                    "reached": reached,
                     "complete": reached == high,
                 }
-            )  # fmt: skip
+            )
 
 
 def draw_run(seed: int) -> Drawn:

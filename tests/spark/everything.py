@@ -58,8 +58,12 @@ def write_everything(path: Path) -> Path:
     ends = [end(partition=0, high=SENT + 3), end(partition=1, high=SENT)]
     group = {"name": GROUP, "topic": TOPIC, "assignor": "range", "commits": "after-processing"}
     meta = {
-        "clients": clients, "phases": phases, "cluster": cluster, "fewest_acked": 1, "group": group,
-    }  # fmt: skip
+        "clients": clients,
+        "phases": phases,
+        "cluster": cluster,
+        "fewest_acked": 1,
+        "group": group,
+    }
     # The fault is felt: its victim leaves an ISR.
     Folder(ops, meta=meta, ends=ends, faults=witnessed(20, victims=(3,))).write(path)
     (path / "stuck-clients.jsonl").touch()
@@ -133,23 +137,44 @@ def _write_metadata(path: Path, last_s: int) -> None:
 
 def _members(last_s: int) -> list[dict[str, Any]]:
     return [
-        {"event": "caught-up", "time_ns": last_s * STEP_NS, "committed": {"0": SENT},
-         "ends": {"0": SENT}, "still_s": 0.5, "bound_s": 76.0, "working": [200], "silent": [],
-         "strangers": [], "state": "STABLE", "brokers_well": True},
+        {
+            "event": "caught-up",
+            "time_ns": last_s * STEP_NS,
+            "committed": {"0": SENT},
+            "ends": {"0": SENT},
+            "still_s": 0.5,
+            "bound_s": 76.0,
+            "working": [200],
+            "silent": [],
+            "strangers": [],
+            "state": "STABLE",
+            "brokers_well": True,
+        },
         {"event": "counts", "time_ns": last_s * STEP_NS, "processed": SENT, "rebalances": 1},
-    ]  # fmt: skip
+    ]
 
 
 def _samples(last_s: int) -> list[dict[str, Any]]:
     clocks = [
-        {"sample": "clock", "asked_ns": at * STEP_NS, "answered_ns": at * STEP_NS + 1_000_000,
-         "host_ns": (_ERA_MS + at * 1000) * 1_000_000 + 500_000}
+        {
+            "sample": "clock",
+            "asked_ns": at * STEP_NS,
+            "answered_ns": at * STEP_NS + 1_000_000,
+            "host_ns": (_ERA_MS + at * 1000) * 1_000_000 + 500_000,
+        }
         for at in (1, last_s)
-    ]  # fmt: skip
+    ]
     watermarks = [
-        {"sample": "high-watermark", "topic": TOPIC, "partition": p, "leader_epoch": 0,
-         "asked_ns": at * STEP_NS, "answered_ns": at * STEP_NS + 1_000_000, "offset": offset}
+        {
+            "sample": "high-watermark",
+            "topic": TOPIC,
+            "partition": p,
+            "leader_epoch": 0,
+            "asked_ns": at * STEP_NS,
+            "answered_ns": at * STEP_NS + 1_000_000,
+            "offset": offset,
+        }
         for p, high in ((0, SENT + 3), (1, SENT))
         for at, offset in ((10, 5), (last_s - 5, high))
-    ]  # fmt: skip
+    ]
     return [*clocks, *watermarks]

@@ -44,9 +44,15 @@ def write_end_of_run(path: Path) -> None:
     ]
     meta["clock"] = _CLOCK
     meta["recovery"] = {
-        "bound_s": 120.0, "from_ns": S, "to_ns": S + 1, "left_down": [], "whole": True,
-        "answered": True, "unregistered": [], "partitions": [],
-    }  # fmt: skip
+        "bound_s": 120.0,
+        "from_ns": S,
+        "to_ns": S + 1,
+        "left_down": [],
+        "whole": True,
+        "answered": True,
+        "unregistered": [],
+        "partitions": [],
+    }
     _write_processes(path)
     _write_refusals(path)
     _write_endings(path, meta["clients"])
@@ -57,10 +63,17 @@ def write_end_of_run(path: Path) -> None:
 def _write_processes(path: Path) -> None:
     """Write down that every broker runs at the end, and that none has ended."""
     nodes: list[dict[str, Any]] = [
-        {"node": node, "service": f"broker-{node}", "kind": "broker", "running": True,
-         "exits": [], "container": {"running": True}, "why": None}
+        {
+            "node": node,
+            "service": f"broker-{node}",
+            "kind": "broker",
+            "running": True,
+            "exits": [],
+            "container": {"running": True},
+            "why": None,
+        }
         for node in (1, 2, 3)
-    ]  # fmt: skip
+    ]
     document = {"schema": 1, "asked_ns": 1, "answered_ns": 2, "nodes": nodes}
     (path / "cluster").mkdir(exist_ok=True)
     (path / "cluster" / "processes.json").write_text(json.dumps(document))
@@ -76,10 +89,17 @@ def _write_refusals(path: Path) -> None:
 def _write_endings(path: Path, clients: Sequence[Mapping[str, Any]]) -> None:
     """Write down that every client ended when it was asked to."""
     lines = [
-        {"event": "ended", "time_ns": S, "process": client["process"], "role": client.get("role"),
-         "exit_code": 0, "asked_to_stop": True, "killed": False}
+        {
+            "event": "ended",
+            "time_ns": S,
+            "process": client["process"],
+            "role": client.get("role"),
+            "exit_code": 0,
+            "asked_to_stop": True,
+            "killed": False,
+        }
         for client in clients
-    ]  # fmt: skip
+    ]
     (path / "clients.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
 
 
@@ -116,19 +136,28 @@ def add_evidence(path: Path, last_s: int) -> None:
             now = at_s * S
             lines.append(
                 {
-                    **place, "time_ns": now, "asked_ns": now, "held_ns": now, "leader": leader,
-                    "isr": list(isr), "replicas": [1, 2, 3],
+                    **place,
+                    "time_ns": now,
+                    "asked_ns": now,
+                    "held_ns": now,
+                    "leader": leader,
+                    "isr": list(isr),
+                    "replicas": [1, 2, 3],
                     "version": min(version, len(states) - 1),
                     "leader_epoch": (0, 1, 1, 2, 2)[version],
                 }
-            )  # fmt: skip
+            )
         for at_ns, epoch, offset in ((S // 2, 0, 0), ((last_s + 5) * S, 2, end["high"])):
             samples.append(
                 {
-                    **place, "sample": "high-watermark", "asked_ns": at_ns, "answered_ns": at_ns,
-                    "offset": offset, "leader_epoch": epoch,
+                    **place,
+                    "sample": "high-watermark",
+                    "asked_ns": at_ns,
+                    "answered_ns": at_ns,
+                    "offset": offset,
+                    "leader_epoch": epoch,
                 }
-            )  # fmt: skip
+            )
     for name, rows in (("timeline", lines), ("samples", samples)):
         (path / f"{name}.jsonl").write_text("".join(json.dumps(row) + "\n" for row in rows))
 

@@ -74,8 +74,14 @@ class GroupStory(Story):
         elected = [(self.outage.from_s + 1, 2)] if self.outage and self.outage.deposes else []
         states = [(0, 1), *elected]
         return [
-            {"topic": TOPIC, "partition": 0, "leader": leader, "isr": [1, 2, 3], "version": leader,
-             "leader_epoch": leader,
-             **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), ns(at_s))}
+            {
+                "topic": TOPIC,
+                "partition": 0,
+                "leader": leader,
+                "isr": [1, 2, 3],
+                "version": leader,
+                "leader_epoch": leader,
+                **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), ns(at_s)),
+            }
             for at_s, leader in (*states, (10_000, states[-1][1]))
-        ]  # fmt: skip
+        ]

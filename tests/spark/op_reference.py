@@ -152,10 +152,12 @@ class Reference:
             return False
         is_acked = acked(v) >= 0
         is_absent = any(
-            key == k and since > read and first <= offset
+            key == k
+            and since > read
+            and first <= offset
             and (end is None or (is_acked and offset < end))
             for since, key, first, end in self.absent
-        )  # fmt: skip
+        )
         gaps = self._gaps(k) if is_acked else []
         return is_absent or any(op > read and low < offset < high for op, low, high in gaps)
 

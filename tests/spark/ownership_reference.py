@@ -57,12 +57,17 @@ class Restart:
         begin = {"id": self.old, "time_ns": ns(self.at_s)}
         listed = {"observed": True, "details": {"in_group_after_s": self.absent_s}}
         return [
-            {**begin, "event": "decided", "move": "restart", "process": self.old,
-             "successor": self.new},
+            {
+                **begin,
+                "event": "decided",
+                "move": "restart",
+                "process": self.old,
+                "successor": self.new,
+            },
             {**begin, "event": "made", "stable": self.was_stable},
             {**begin, "event": "seen", "evidence": listed},
             {**begin, "event": "settled", "time_ns": ns(self.settled_s)},
-        ]  # fmt: skip
+        ]
 
 
 def ownership_story(
@@ -129,9 +134,13 @@ def _double_owners(tenures: Sequence[Tenure], outage: Outage | None) -> Iterator
         else:
             kind = "in-session"
         yield violation(
-            "double-owner", kind, second.process, now_s, after_process=first.process,
+            "double-owner",
+            kind,
+            second.process,
+            now_s,
+            after_process=first.process,
             until_ns=ns(min(first.to_s, second.to_s)),
-        )  # fmt: skip
+        )
 
 
 def _fenced_commits(tenures: Sequence[Tenure]) -> Iterator[Row]:
@@ -146,9 +155,14 @@ def _fenced_commits(tenures: Sequence[Tenure]) -> Iterator[Row]:
         for asked_s, process in commits if others else ():
             if process == tenure.process and others[0][0] + 1 / 16 < asked_s:
                 yield violation(
-                    "fenced-commit", None, process, asked_s + 1 / 16, offset=0,
-                    committed_by=others[0][1], committed_ns=ns(others[0][0] + 1 / 16),
-                )  # fmt: skip
+                    "fenced-commit",
+                    None,
+                    process,
+                    asked_s + 1 / 16,
+                    offset=0,
+                    committed_by=others[0][1],
+                    committed_ns=ns(others[0][0] + 1 / 16),
+                )
 
 
 def _revoked_deliveries(tenures: Sequence[Tenure]) -> Iterator[Row]:

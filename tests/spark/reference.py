@@ -329,8 +329,9 @@ class Reference:
                 and poll["value"] in own
             ]
             if given:
-                first_poll = min(given, key=lambda poll: (poll["value"], poll["partition"],
-                                                          poll["offset"]))  # fmt: skip
+                first_poll = min(
+                    given, key=lambda poll: (poll["value"], poll["partition"], poll["offset"])
+                )
                 at = (first_poll["partition"], first_poll["offset"])
                 self._add("precommitted-read", *at, first_poll["value"], "read_committed")
             for event in self.run.event:

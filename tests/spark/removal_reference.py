@@ -94,10 +94,13 @@ def compacted_run(seed):
         polled = [entry for entry in polled if random.random() < 0.8]
     ops += [at(polled_s - 0.5, poll(9, 0, *map(_rec, polled))), final(*map(_rec, read))]
     story = Story(
-        title=f"compacted {seed}", why="", ops=ops, ends=[end(high=len(entries))],
+        title=f"compacted {seed}",
+        why="",
+        ops=ops,
+        ends=[end(high=len(entries))],
         topic=compacted(**{"delete.retention.ms": str(_KEPT_S * 1000)}),
         disks=replicas(*([entry.batch() for entry in each] for each in logs)),
-    )  # fmt: skip
+    )
     sends = [entry for entry in entries if entry.record and entry.outcome != "fail"]
     violations = [
         *_table_violations(sends, logs),
@@ -255,11 +258,14 @@ def expiring_run(seed):
         final(*(Rec(1, n, n) for n in range(start, high))),
     ]
     story = Story(
-        title=f"expiring {seed}", why="", ops=ops, ends=read_from(start, high),
+        title=f"expiring {seed}",
+        why="",
+        ops=ops,
+        ends=read_from(start, high),
         topic=expiring(kept_s, -1 if kept is None else kept * RECORD_BYTES),
         disks=from_offsets(high, start, start, start),
         files={"log-starts.jsonl": lines, **policy(9, reset), **isr_states((0, (1, 2, 3)))},
-    )  # fmt: skip
+    )
 
     def may_be_gone(offset, at_s):
         return (

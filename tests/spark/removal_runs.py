@@ -74,9 +74,14 @@ def read_from(low, high):
 def log_start(event, offset, at_s, broker=1):
     at_ns = round(at_s * S)
     return {
-        "event": event, "topic": TOPIC, "partition": 0, "offset": offset, "asked_ns": at_ns,
-        "answered_ns": at_ns, "broker": broker if event in ("leader", "replica") else None,
-    }  # fmt: skip
+        "event": event,
+        "topic": TOPIC,
+        "partition": 0,
+        "offset": offset,
+        "asked_ns": at_ns,
+        "answered_ns": at_ns,
+        "broker": broker if event in ("leader", "replica") else None,
+    }
 
 
 def policy(process, reset):
@@ -92,10 +97,19 @@ def at(second, op):
 def isr_states(*states):
     """Return a timeline.jsonl of (second, ISR), as it is polled from ZooKeeper."""
     lines = [
-        {"topic": TOPIC, "partition": 0, "time_ns": at_s * S, "asked_ns": at_s * S,
-         "held_ns": at_s * S, "leader": isr[0], "isr": list(isr), "replicas": [1, 2, 3],
-         "version": version, "leader_epoch": 0}
+        {
+            "topic": TOPIC,
+            "partition": 0,
+            "time_ns": at_s * S,
+            "asked_ns": at_s * S,
+            "held_ns": at_s * S,
+            "leader": isr[0],
+            "isr": list(isr),
+            "replicas": [1, 2, 3],
+            "version": version,
+            "leader_epoch": 0,
+        }
         for version, (at_s, isr) in enumerate(states)
-    ]  # fmt: skip
+    ]
     last = {**lines[-1], **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), 1000 * S)}
     return {"timeline.jsonl": [*lines, last]}

@@ -19,10 +19,17 @@ def states(*changes, topic=TOPIC, partition=0):
     for version, (at_s, isr) in enumerate(changes):
         epoch, leader = epoch + (isr[0] != leader), isr[0]
         lines.append(
-            {"topic": topic, "partition": partition, "leader": leader, "isr": list(isr),
-             "replicas": list(FULL), "version": version, "leader_epoch": epoch,
-             **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), ns(at_s))}
-        )  # fmt: skip
+            {
+                "topic": topic,
+                "partition": partition,
+                "leader": leader,
+                "isr": list(isr),
+                "replicas": list(FULL),
+                "version": version,
+                "leader_epoch": epoch,
+                **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), ns(at_s)),
+            }
+        )
     return [*lines, lines[-1] | dict.fromkeys(("time_ns", "asked_ns", "held_ns"), ns(END_S))]
 
 
@@ -56,23 +63,43 @@ class Fault:
         cut = {} if self.cut is None else {"cut": {str(victim): log for victim in self.victims}}
         hits = {"hits": list(self.hits), "hit_count": len(self.hits)} if self.hits else {}
         return [
-            {**begin, "event": "decided", "fault": self.name, "victims": list(self.victims),
-             "traits": self.traits, "parameters": self.parameters},
-            {**begin, "event": "injected",
-             "evidence": {"observed": True, "details": cut | self.details}},
-            {**begin, "event": "healed", "time_ns": ns(self.to_s),
-             "evidence": {"observed": True, "details": hits | self.healed}},
-        ]  # fmt: skip
+            {
+                **begin,
+                "event": "decided",
+                "fault": self.name,
+                "victims": list(self.victims),
+                "traits": self.traits,
+                "parameters": self.parameters,
+            },
+            {
+                **begin,
+                "event": "injected",
+                "evidence": {"observed": True, "details": cut | self.details},
+            },
+            {
+                **begin,
+                "event": "healed",
+                "time_ns": ns(self.to_s),
+                "evidence": {"observed": True, "details": hits | self.healed},
+            },
+        ]
 
 
 def request_fault(effect, api, client, *times_s):
     """Return a fault on the client listener that hits one client's requests at these times."""
     hits = tuple(
-        {"node": 1, "at_ns": ns(at_s), "hit_ns": ns(at_s), "what": f"{api} of {client}",
-         "client_id": client, "api": api, "effect": effect,
-         **({} if effect == "drop" else {"delivered_ns": ns(at_s)})}
+        {
+            "node": 1,
+            "at_ns": ns(at_s),
+            "hit_ns": ns(at_s),
+            "what": f"{api} of {client}",
+            "client_id": client,
+            "api": api,
+            "effect": effect,
+            **({} if effect == "drop" else {"delivered_ns": ns(at_s)}),
+        }
         for at_s in times_s
-    )  # fmt: skip
+    )
     traits = {"hits_requests": True, "cuts_clients": True}
     return Fault("request", times_s[0] - 1, times_s[-1] + 1, FULL, traits, hits=hits)
 
@@ -84,10 +111,16 @@ def clock_jump(by_s, from_s, to_s):
 def journals(*faults, leaders=((0, FULL),), others=((0, FULL),), coordinators=(), watermarks=()):
     """Return the `files` of a story, given the states of orders-0, orders-1 and the coordinator."""
     samples = [
-        {"sample": "high-watermark", "topic": TOPIC, "partition": 0, "offset": offset,
-         "asked_ns": ns(at_s), "answered_ns": ns(at_s)}
+        {
+            "sample": "high-watermark",
+            "topic": TOPIC,
+            "partition": 0,
+            "offset": offset,
+            "asked_ns": ns(at_s),
+            "answered_ns": ns(at_s),
+        }
         for at_s, offset in watermarks
-    ]  # fmt: skip
+    ]
     return {
         "faults.jsonl": [line for n, each in enumerate(faults, start=1) for line in each.lines(n)],
         "timeline.jsonl": [*states(*leaders), *states(*others, partition=1)],

@@ -48,10 +48,16 @@ class Delivery:
 
     def violation(self, anomaly: str, kind: str, **detail: object) -> Row:
         return row(
-            anomaly, kind, offset=self.offset, value=(1, self.offset), process=self.process,
-            at_s=self.at_s, group=GROUP, delivery_count=str(self.count),
+            anomaly,
+            kind,
+            offset=self.offset,
+            value=(1, self.offset),
+            process=self.process,
+            at_s=self.at_s,
+            group=GROUP,
+            delivery_count=str(self.count),
             **{name: str(fact) for name, fact in detail.items()},  # type: ignore[arg-type]
-        )  # fmt: skip
+        )
 
 
 def share_story(
@@ -59,9 +65,15 @@ def share_story(
 ) -> GroupStory:
     """Return a case whose run `waited` until the group stalled, or else gave up early."""
     drain = {
-        "event": "behind", "time_ns": ns(9000), "committed": {"0": 0}, "ends": {"0": records},
-        "still_s": 40 if waited else 1, "bound_s": 38, "working": [200], "brokers_well": True,
-    }  # fmt: skip
+        "event": "behind",
+        "time_ns": ns(9000),
+        "committed": {"0": 0},
+        "ends": {"0": records},
+        "still_s": 40 if waited else 1,
+        "bound_s": 38,
+        "working": [200],
+        "brokers_well": True,
+    }
     joins = [
         line
         for n in range(LIMIT)
@@ -98,10 +110,16 @@ def generated(seed: int) -> GroupStory:
             result = random.choice(("ok", "ok", "ok", REFUSED, DISCONNECTED, None))
             deliveries.append(
                 Delivery(
-                    offset, 200 + attempt, at_s, attempt + random.choice((1, 1, 1, 0)), ack,
-                    ack and result, random.choice((0.125, 0.125, 2.5)), random.choice((0.25, 3)),
+                    offset,
+                    200 + attempt,
+                    at_s,
+                    attempt + random.choice((1, 1, 1, 0)),
+                    ack,
+                    ack and result,
+                    random.choice((0.125, 0.125, 2.5)),
+                    random.choice((0.25, 3)),
                 )
-            )  # fmt: skip
+            )
     waited = seed % 4 != 3
     finds = list(_Reference(deliveries, outage).violations(records, waited=waited))
     title = f"generated share group {seed}"
@@ -146,9 +164,11 @@ class _Reference:
             if each.since_s > first.result_s:
                 is_stale = _meets(self.stale, each.since_s, first.result_s)
                 yield each.violation(
-                    "share-redelivery", "stale-leader" if is_stale else str(first.ack),
-                    after_process=first.process, confirmed_ns=ns(first.result_s),
-                )  # fmt: skip
+                    "share-redelivery",
+                    "stale-leader" if is_stale else str(first.ack),
+                    after_process=first.process,
+                    confirmed_ns=ns(first.result_s),
+                )
 
     def double_lock(self, first: Delivery, second: Delivery) -> Iterator[Row]:
         held_to_s = min(first.at_s + first.held_s, first.since_s + LOCK_S - 0.05)

@@ -32,8 +32,11 @@ class Node:
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(
                 [str(spark / "bin" / "spark-class"), f"org.apache.spark.deploy.{name}", *arguments],
-                cwd=home, env=environment, stdout=log, stderr=log,
-            )  # fmt: skip
+                cwd=home,
+                env=environment,
+                stdout=log,
+                stderr=log,
+            )
 
     def await_words(self, words: str) -> re.Match[str]:
         """Wait until it has said what the pattern matches."""

@@ -47,34 +47,43 @@ def test_all_copies_are_compared_in_one_job(check, spark):
 
 @pytest.mark.parametrize(
     ("queries", "out", "noticed"),
-    in_gate(1, [
-        (
-            (TOTAL, "SELECT total FROM latest_out"),
-            [(b"all", {"n": n, "total": total}) for n, total in enumerate((10, 21, 33))],
-            "a lost last record and a changed total, but not a lost earlier record, a repeated "
-            "record or a changed n.",
-        ),
-        (
-            (TOTAL, "SELECT sum(value) FROM out"), [n.to_bytes(8) for n in (3, 30)],
-            "a lost record, a repeated record and a changed value.",
-        ),
-        (
-            (None, None, "cents > 0"), ORDERS,
-            "a lost record, but not a repeated record or a changed id or cents.",
-        ),
-        pytest.param(
-            ("SELECT avg(cents) FROM orders", "SELECT sum(n) / count(*) + 0 / count(*) FROM out"),
-            [{"n": n, "e": 1, "E": 2} for n in (10, 12)],
-            "a lost record, a repeated record and a changed n.",
-            id="an empty output fails the query, and two fields differ only in case",
-        ),
-        pytest.param(
-            ("SELECT 1 FROM orders LIMIT 1", "SELECT count(*) FROM out WHERE boolean(ok)"),
-            [{"ok": "true"}], "a lost record, a repeated record and a changed ok.",
-            id="a changed value fails the query",
-        ),
-    ]),
-)  # fmt: skip
+    in_gate(
+        1,
+        [
+            (
+                (TOTAL, "SELECT total FROM latest_out"),
+                [(b"all", {"n": n, "total": total}) for n, total in enumerate((10, 21, 33))],
+                "a lost last record and a changed total, but not a lost earlier record, a repeated "
+                "record or a changed n.",
+            ),
+            (
+                (TOTAL, "SELECT sum(value) FROM out"),
+                [n.to_bytes(8) for n in (3, 30)],
+                "a lost record, a repeated record and a changed value.",
+            ),
+            (
+                (None, None, "cents > 0"),
+                ORDERS,
+                "a lost record, but not a repeated record or a changed id or cents.",
+            ),
+            pytest.param(
+                (
+                    "SELECT avg(cents) FROM orders",
+                    "SELECT sum(n) / count(*) + 0 / count(*) FROM out",
+                ),
+                [{"n": n, "e": 1, "E": 2} for n in (10, 12)],
+                "a lost record, a repeated record and a changed n.",
+                id="an empty output fails the query, and two fields differ only in case",
+            ),
+            pytest.param(
+                ("SELECT 1 FROM orders LIMIT 1", "SELECT count(*) FROM out WHERE boolean(ok)"),
+                [{"ok": "true"}],
+                "a lost record, a repeated record and a changed ok.",
+                id="a changed value fails the query",
+            ),
+        ],
+    ),
+)
 def test_the_result_says_what_the_queries_would_notice(check, queries, out, noticed):
     assert check(*queries, out=out) == (f"In 'out', the queries would notice {noticed}", "")
 
@@ -149,20 +158,24 @@ def test_queries_that_would_not_notice_one_lost_record_are_refused(check, query)
 
 @pytest.mark.parametrize(
     ("queries", "out"),
-    in_gate(2, [
-        (on_both("SELECT sum(cents) FROM {} WHERE cents > 54"), MANY),
-        pytest.param(
-            (TOTAL, "SELECT total FROM latest_out WHERE key = 'closed'"),
-            [(b"closed", {"total": 1}), (b"closed", {"total": 1770}), (b"open", {"total": 0})],
-            id="one window, and a later one that is still open",
-        ),
-        (on_both("SELECT sum(cents) FROM {}"), MANY),
-        (on_both("SELECT account, count(*) FROM {} GROUP BY 1"), MANY),
-        pytest.param(
-            on_both("SELECT account, max_by(cents, offset) FROM {} GROUP BY 1"), [*MANY, MANY[-1]],
-            id="the last value per key, whose last update is repeated",
-        ),
-    ]),
-)  # fmt: skip
+    in_gate(
+        2,
+        [
+            (on_both("SELECT sum(cents) FROM {} WHERE cents > 54"), MANY),
+            pytest.param(
+                (TOTAL, "SELECT total FROM latest_out WHERE key = 'closed'"),
+                [(b"closed", {"total": 1}), (b"closed", {"total": 1770}), (b"open", {"total": 0})],
+                id="one window, and a later one that is still open",
+            ),
+            (on_both("SELECT sum(cents) FROM {}"), MANY),
+            (on_both("SELECT account, count(*) FROM {} GROUP BY 1"), MANY),
+            pytest.param(
+                on_both("SELECT account, max_by(cents, offset) FROM {} GROUP BY 1"),
+                [*MANY, MANY[-1]],
+                id="the last value per key, whose last update is repeated",
+            ),
+        ],
+    ),
+)
 def test_a_query_is_accepted_although_the_last_record_does_not_matter(check, queries, out):
     assert check(*queries, orders=MANY, out=out)[1] == ""

@@ -99,9 +99,19 @@ def broken(sequence: int) -> list[Op]:
 
 
 DAMAGES: tuple[Callable[[int], list[Op]], ...] = (
-    lost, duplicate, exchanged, read_again, read_another, seen_in_doubt, never_seen,
-    refused_and_read, nowhere, sent_twice, moved, broken,
-)  # fmt: skip
+    lost,
+    duplicate,
+    exchanged,
+    read_again,
+    read_another,
+    seen_in_doubt,
+    never_seen,
+    refused_and_read,
+    nowhere,
+    sent_twice,
+    moved,
+    broken,
+)
 
 
 def test_digests_find_the_same_suspect_values_as_the_full_check(spark: SparkSession) -> None:

@@ -20,5 +20,7 @@ def test_only_an_error_before_the_replacement_is_the_cause(spark):
     rows = fatals(history.events, history.txns).collect()
 
     assert {row["process"]: row["error"] for row in rows} == {
-        1: "OUT_OF_ORDER_SEQUENCE_NUMBER", 2: "_FATAL", 3: "_FATAL",
-    }  # fmt: skip
+        1: "OUT_OF_ORDER_SEQUENCE_NUMBER",
+        2: "_FATAL",
+        3: "_FATAL",
+    }

@@ -224,11 +224,19 @@ def test_the_log_against_time_is_a_cycle_with_ww_deps(with_ww_deps: list[list[Ro
     assert json.loads(cycle["detail"]) == {
         "cycle": [3, 1, 3],
         "steps": [
-            {"type": "ww", "from": 3, "to": 1, "key": "0", "value": 8, "next-value": 7,
-             "from-mop": 0, "to-mop": 0},
+            {
+                "type": "ww",
+                "from": 3,
+                "to": 1,
+                "key": "0",
+                "value": 8,
+                "next-value": 7,
+                "from-mop": 0,
+                "to-mop": 0,
+            },
             {"type": "realtime", "from": 1, "to": 3},
         ],
-    }  # fmt: skip
+    }
     assert companion["anomaly"] == "strong-PL-1-cycle-exists"
     assert json.loads(companion["detail"]) == {"size": 2, "ops": [1, 3]}
 

@@ -143,9 +143,19 @@ def test_the_document_of_a_history(verdicts: Mapping[str, HistoryVerdict]) -> No
     assert document["bad-error-types"] == document["error-types"]
     assert document["reasons"][0] == "int-poll-skip: 1 found."
     assert document["counts"] == {
-        "lines": 8, "ops": 4, "ok": 4, "fail": 0, "info": 0, "sends": 3, "acked": 3, "failed": 0,
-        "indeterminate": 0, "reserved": 0, "read": 2, "final": 0,
-    }  # fmt: skip
+        "lines": 8,
+        "ops": 4,
+        "ok": 4,
+        "fail": 0,
+        "info": 0,
+        "sends": 3,
+        "acked": 3,
+        "failed": 0,
+        "indeterminate": 0,
+        "reserved": 0,
+        "read": 2,
+        "final": 0,
+    }
     assert document["anomalies"]["lost-write"] == {
         "count": 1,
         "forbidden_count": 1,
@@ -153,11 +163,17 @@ def test_the_document_of_a_history(verdicts: Mapping[str, HistoryVerdict]) -> No
         "why": "never permitted",
         "examples": [
             {
-                "key": "0", "value": 2, "op": 3, "index": 1, "max-read-index": 2, "max-read-op": 7,
-                "writer": 3, "writer-type": "ok",
+                "key": "0",
+                "value": 2,
+                "op": 3,
+                "index": 1,
+                "max-read-index": 2,
+                "max-read-op": 7,
+                "writer": 3,
+                "writer-type": "ok",
             }
         ],
-    }  # fmt: skip
+    }
     (skip,) = document["anomalies"]["int-poll-skip"]["examples"]
     assert skip["skipped"] == [2]
     assert skip["values"] == [1, 3]

@@ -41,9 +41,10 @@ class Story:
         kind = other.pop("type", "ok")
         invoked = [mop[:1] if mop[0] == "poll" else mop for mop in value] if f in MOPS else value
         for time, event in zip(
-            times, ({"type": "invoke", "value": invoked}, {"type": kind, "value": value, **other}),
+            times,
+            ({"type": "invoke", "value": invoked}, {"type": kind, "value": value, **other}),
             strict=True,
-        ):  # fmt: skip
+        ):
             told = {"index": len(self.events), "time": time, "process": process, "f": f}
             self.events.append({**told, **event})
         return self
@@ -97,11 +98,7 @@ LAG_STORIES: dict[str, tuple[Story, dict[str, Any]]] = {
         {"time": 50, "lag": 0, "op": 7},
     ),
     "whoever knows of a record knows of all below it": (
-        Story()
-        .tell((0, 1), 1, "assign", [0])
-        .send((2, 10), 7)
-        .send((11, 20), 0)
-        .poll((50, 51)),
+        Story().tell((0, 1), 1, "assign", [0]).send((2, 10), 7).send((11, 20), 0).poll((50, 51)),
         {"time": 50, "lag": 40, "op": 7},
     ),
     "a poll that got less than was got before is not further behind for that": (
@@ -163,7 +160,7 @@ LAG_STORIES: dict[str, tuple[Story, dict[str, Any]]] = {
         .poll((15, 16)),
         {"time": 15, "lag": 5, "op": 7},
     ),
-}  # fmt: skip
+}
 
 
 def write(folder: Path, histories: Sequence[Sequence[Mapping[str, Any]]]) -> list[Path]:
@@ -233,9 +230,12 @@ def test_the_worst_lag(name: str, told: Mapping[str, dict[str, Any]]) -> None:
 
     expected = LAG_STORIES[name][1]
     assert worst == {
-        "process": 1, "key": "0", **expected,
-        "time_s": expected["time"] / 1e9, "lag_s": expected["lag"] / 1e9,
-    }  # fmt: skip
+        "process": 1,
+        "key": "0",
+        **expected,
+        "time_s": expected["time"] / 1e9,
+        "lag_s": expected["lag"] / 1e9,
+    }
 
 
 def test_lags_are_reported_by_process_and_by_key(told: Mapping[str, dict[str, Any]]) -> None:
@@ -261,8 +261,11 @@ def test_where_nothing_could_be_measured_there_is_no_lag(
 ) -> None:
     assert told[name]["worst-realtime-lag"] == NO_LAG
     assert told[name]["realtime-lag"] == {
-        "processes": 0, "keys": 0, "by-process": [], "by-key": [],
-    }  # fmt: skip
+        "processes": 0,
+        "keys": 0,
+        "by-process": [],
+        "by-key": [],
+    }
 
 
 def test_values_are_counted_from_the_first_subscription_on(

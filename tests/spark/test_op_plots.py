@@ -28,9 +28,16 @@ pytestmark = pytest.mark.nightly
 
 STORED = Path(__file__).parent / "histories"
 NAMES = (
-    "unseen", "duplicate", "inconsistent-offsets-polls", "lost-write", "G1a",
-    "unseen-indeterminate", "clean", "empty", "nothing",
-)  # fmt: skip
+    "unseen",
+    "duplicate",
+    "inconsistent-offsets-polls",
+    "lost-write",
+    "G1a",
+    "unseen-indeterminate",
+    "clean",
+    "empty",
+    "nothing",
+)
 HISTORIES, JOINED = 60, 6
 """So many histories are drawn, and so many of them joined into one in which more happens."""
 
@@ -91,15 +98,16 @@ def test_a_poll_that_misses_known_records_has_a_lag(stored: Mapping[str, Series]
     # Offset 2 was known at 3 ms; process 1 polled at 4 ms, and got offset 0 alone.
     behind = LagInterval(
         from_ns=4_000_000, to_ns=4_000_000, lag_ns=1_000_000, process=1, key="0", op=5
-    )  # fmt: skip
+    )
     lags = stored["duplicate"].lags
 
     assert set(lags) == {THREAD, KEY, THREAD_KEY}
     for members in lags.values():
         assert members.members[0].worst == behind
     assert [(one.thread, one.worst is None) for one in lags[THREAD].members] == [
-        (1, False), (2, True),
-    ]  # fmt: skip
+        (1, False),
+        (2, True),
+    ]
 
 
 def order_of(series: Series) -> Order:
@@ -114,8 +122,11 @@ def test_a_duplicate_is_plotted_at_both_offsets(stored: Mapping[str, Series]) ->
     assert order.suspects == (Suspect(value=1, anomalies=("duplicate",)),)
     assert order.offsets == {0: 0, 1: 1, 2: 2}
     assert [(row.op, row.process, row.type, row.f) for row in order.rows] == [
-        (1, 0, "ok", "send"), (3, 0, "ok", "send"), (5, 1, "ok", "poll"), (9, 2, "ok", "poll"),
-    ]  # fmt: skip
+        (1, 0, "ok", "send"),
+        (3, 0, "ok", "send"),
+        (5, 1, "ok", "poll"),
+        (9, 2, "ok", "poll"),
+    ]
     assert order.rows[3].cells == (
         OffsetCell(column=1, kind="poll", value=1, suspect=True),
         OffsetCell(column=2, kind="poll", value=2, suspect=False),
@@ -127,9 +138,11 @@ def test_both_values_of_an_offset_are_looked_at(stored: Mapping[str, Series]) ->
 
     assert order.counts["inconsistent-offsets"] == 2
     columns = Counter(
-        cell.column for row in order.rows for cell in row.cells
+        cell.column
+        for row in order.rows
+        for cell in row.cells
         if cell.suspect and cell.kind == "poll"
-    )  # fmt: skip
+    )
     assert max(columns.values()) >= 2
 
 
@@ -148,9 +161,7 @@ def test_an_aborted_value_is_plotted_with_its_writer_and_reader(
     order = order_of(stored["G1a"])
 
     assert order.counts == {"G1a": 1}
-    shown = [
-        (row.type, cell.kind) for row in order.rows for cell in row.cells if cell.suspect
-    ]  # fmt: skip
+    shown = [(row.type, cell.kind) for row in order.rows for cell in row.cells if cell.suspect]
     assert shown == [("fail", "send"), ("ok", "poll")]
 
 
@@ -181,8 +192,9 @@ def test_a_lag_grows_through_other_ops_and_begins_when_the_next_record_was_known
 
     (member, *_) = series.lags[KEY].members
     assert (member.key, member.intervals) == (
-        "0", (LagInterval(from_ns=30, to_ns=300, lag_ns=270, process=1, key="0", op=9),),
-    )  # fmt: skip
+        "0",
+        (LagInterval(from_ns=30, to_ns=300, lag_ns=270, process=1, key="0", op=9),),
+    )
 
 
 def some_histories() -> list[list[dict[str, Any]]]:
@@ -209,9 +221,10 @@ def counts_of(events: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, int, d
             elif len(mop) > 1 and mop[1]:
                 seen |= {(key, value) for key, pairs in mop[1].items() for _, value in pairs}
         yield (
-            event.get("time", -1), event["index"],
+            event.get("time", -1),
+            event["index"],
             dict(Counter(key for key, value in sent if (key, value) not in seen)),
-        )  # fmt: skip
+        )
 
 
 def test_downsampled_unseen_counts_are_correct_and_keep_the_extremes(
@@ -235,9 +248,7 @@ def test_downsampled_unseen_counts_are_correct_and_keep_the_extremes(
     for run, events in enumerate(told):
         story = "\n".join(map(json.dumps, events))
         one = series[run].unseen
-        truth = {
-            (time if run % 2 else index): counts for time, index, counts in counts_of(events)
-        }  # fmt: skip
+        truth = {(time if run % 2 else index): counts for time, index, counts in counts_of(events)}
         totals = [sum(counts.values()) for counts in truth.values()]
         for number, moment in enumerate(one.moments):
             shown = {layer.key: layer.counts[number] for layer in one.layers}
@@ -351,9 +362,7 @@ def test_plots_are_drawn_beside_the_verdicts(spark: SparkSession, tmp_path: Path
     paths = [STORED / f"{name}.jsonl" for name in ("duplicate", "malformed-torn", "clean")]
     told: list[str] = []
 
-    verdicts = verify_histories(
-        paths, master="local[2]", plots=tmp_path / "plots", say=told.append
-    )  # fmt: skip
+    verdicts = verify_histories(paths, master="local[2]", plots=tmp_path / "plots", say=told.append)
 
     assert [one.verdict.name for one in verdicts] == ["INVALID", "UNKNOWN", "VALID"]
     folders = {path.name for path in (tmp_path / "plots").iterdir() if path.is_dir()}

@@ -101,8 +101,10 @@ def test_every_turn_of_a_consumer_is_skimmed(size: int) -> None:
 
 
 def test_of_polls_in_good_order_only_the_ends_of_batches_are_kept() -> None:
-    rows = [row | {"process": 1, "topic": "a", "partition": 0, "offset": n}
-            for n, row in enumerate(polled(random.Random(1), 1000))]  # fmt: skip
+    rows = [
+        row | {"process": 1, "topic": "a", "partition": 0, "offset": n}
+        for n, row in enumerate(polled(random.Random(1), 1000))
+    ]
 
     kept = skimmed(rows, 100, order=POLL_ORDER, suspicious=None)
 
@@ -212,11 +214,15 @@ def shown(frame: DataFrame) -> list[str]:
 def test_presorted_rows_give_the_same_frames_as_all_rows(spark: SparkSession) -> None:
     more = [
         poll(70, 1, Rec(50, 50, 50), Rec(50, 51, 51), Rec(50, 90, 90)),
-        ok(1, 0, 300), ok(1, 1, 301), ok(1, 3, 200), info(1, 2, partition=None),
+        ok(1, 0, 300),
+        ok(1, 1, 301),
+        ok(1, 3, 200),
+        info(1, 2, partition=None),
         # An offset that was told and never acknowledged is no place.
-        info(2, 0, 400), ok(2, 1, 350),
+        info(2, 0, 400),
+        ok(2, 1, 350),
         final(Rec(1, 0, 300), Rec(1, 1, 301), Rec(1, 3, 200), Rec(1, 2, 150), Rec(2, 1, 350)),
-    ]  # fmt: skip
+    ]
     recorded = history(spark, more)
     values = records.values(recorded)
     told = [row["value"] for row in values.select("value").collect()]

@@ -103,10 +103,14 @@ def test_the_reads_of_two_consumers_decide_the_kind_of_a_lost_offset(spark: Spar
     """B was not only acknowledged but read, and then gone: acks=1 does not permit that."""
     sent = [Sent(topic="t", partition=0, offset=n, value=v) for n, v in ((0, "a"), (1, "b"))]
     sent += [Sent(topic="t", partition=0, offset=1, value="c", producer="another")]
-    read = [Read(topic="t", partition=0, offset=n, value=v, consumer="x") for n, v in
-            ((0, "a"), (1, "b"))]  # fmt: skip
-    read += [Read(topic="t", partition=0, offset=n, value=v, consumer="y") for n, v in
-             ((0, "a"), (1, "c"))]  # fmt: skip
+    read = [
+        Read(topic="t", partition=0, offset=n, value=v, consumer="x")
+        for n, v in ((0, "a"), (1, "b"))
+    ]
+    read += [
+        Read(topic="t", partition=0, offset=n, value=v, consumer="y")
+        for n, v in ((0, "a"), (1, "c"))
+    ]
 
     verdict = verify(sent=sent, read=read, contract=Contract(acks="1"), master="local[2]")
 

@@ -168,8 +168,9 @@ def test_a_lost_record_is_located(reports: Mapping[str, Report]) -> None:
     located = report.replicas["located"]
     assert (located["lost"], located["held"], located["gone"]) == (3, 2, 1)
     assert [(s["first"], s["last"], s["count"]) for s in located["stretches"]] == [
-        (5, 6, 2), (7, 7, 1),
-    ]  # fmt: skip
+        (5, 6, 2),
+        (7, 7, 1),
+    ]
 
 
 def test_a_lost_record_without_a_truncation_is_reported_without_one(

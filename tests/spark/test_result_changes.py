@@ -127,11 +127,19 @@ def test_a_binary_double_is_read_exactly(compared):
 
 ORDERS = [
     (b"%d" % (n % 3), value, {"time_ms": n})
-    for n, value in enumerate([
-        {"who": 1, "n": 5, "at": {"day": 1}}, b"broken", None, {"who": 2, "n": 7, "Who": 3},
-        b'{"who": 1, "n": 2} x', {"who": 2, "n": 0.5}, {"who": "x", "tags": [1]}, None,
-    ])
-]  # fmt: skip
+    for n, value in enumerate(
+        [
+            {"who": 1, "n": 5, "at": {"day": 1}},
+            b"broken",
+            None,
+            {"who": 2, "n": 7, "Who": 3},
+            b'{"who": 1, "n": 2} x',
+            {"who": 2, "n": 0.5},
+            {"who": "x", "tags": [1]},
+            None,
+        ]
+    )
+]
 
 
 @pytest.mark.parametrize(
@@ -176,9 +184,14 @@ def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, t
 
 @pytest.mark.parametrize(
     ("selected", "is_ordered"),
-    [("last(n)", True), ("FIRST(n IGNORE NULLS)", True), ("any_value(n)", True),
-     ("array_agg(n)", True), ("max(n) AS last", False)],
-)  # fmt: skip
+    [
+        ("last(n)", True),
+        ("FIRST(n IGNORE NULLS)", True),
+        ("any_value(n)", True),
+        ("array_agg(n)", True),
+        ("max(n) AS last", False),
+    ],
+)
 def test_a_query_that_depends_on_the_order_of_rows_is_recognised(spark, selected, is_ordered):
     reads = inspect_query(spark, "--app-expect", f"SELECT {selected} FROM orders", ["orders"])
 

@@ -58,7 +58,7 @@ def test_a_fraction_may_differ_only_by_rounding(compare):
     assert compare(*queries, orders=orders, out=out) == [
         ("id=2", "too-high", "price=19.99", "price=20.0", "+0.01"),
         ("id=3", "repeated", "price=1.5", "price=1.5 2 times", "+1 row"),
-    ]  # fmt: skip
+    ]
 
 
 def test_a_small_amount_is_not_lost_in_the_error_of_a_sum(compare):
@@ -137,8 +137,10 @@ def test_a_filter_must_pass_exactly_the_inputs_that_match(compare):
     rows = compare(None, None, "n % 2 = 0 -- even", feed=feed, out=out)
 
     assert [(row[0][:27], row[1]) for row in rows] == [
-        (f"id={ids[1]}", "unexpected"), (f"id={ids[2]}", "missing"), (f"id={ids[5]}", "unexpected"),
-    ]  # fmt: skip
+        (f"id={ids[1]}", "unexpected"),
+        (f"id={ids[2]}", "missing"),
+        (f"id={ids[5]}", "unexpected"),
+    ]
 
 
 def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
@@ -184,7 +186,7 @@ def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
         ("SELECT date_format(timestamp, 'YYYY-ww') AS key FROM orders", "'YYYY-ww' pattern"),
         ("SELECT who, n FROM orders", "has the columns who, n, but --app-actual has key"),
     ],
-)  # fmt: skip
+)
 def test_a_query_can_only_read_the_tables(compare, tmp_path, query, message):
     with pytest.raises(UsageError) as error:
         compare(query.format(file=tmp_path / "file"), "SELECT key FROM out")

@@ -9,9 +9,13 @@ from verifiers.run_folder.schema import HISTORY_SCHEMAS
 
 DOCUMENT = Path(__file__).parents[2] / "docs/reference/run-folder.md"
 KINDS = {
-    "integer": "int32", "long": "int64", "string": "string", "boolean": "bool", "binary": "binary",
+    "integer": "int32",
+    "long": "int64",
+    "string": "string",
+    "boolean": "bool",
+    "binary": "binary",
     "array": "list",
-}  # fmt: skip
+}
 
 
 def documented(dataset: str) -> list[tuple[str, str, bool]]:

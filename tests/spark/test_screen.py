@@ -14,9 +14,13 @@ from verifiers.facts.scanning import screen
 from verifiers.spark.session import tuned
 
 FRAMES = (
-    "suspect_records", "missing_records", "known_offsets", "conflicting_offsets", "poll_jumps",
+    "suspect_records",
+    "missing_records",
+    "known_offsets",
+    "conflicting_offsets",
+    "poll_jumps",
     "reordered_sends",
-)  # fmt: skip
+)
 
 
 def reordered(n):

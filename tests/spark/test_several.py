@@ -46,30 +46,66 @@ RUNS: Mapping[str, Folder] = {
     "in order": Folder([*filler(120), *ALL_THREE, READ], whole=True),
     "lost": Folder([*filler(120), *ALL_THREE, poll(9, 0, Rec(1, 1, 1)), final(Rec(1, 0, 0))]),
     "damaged": Folder(
-        [*ALL_THREE, poll(9, 0, Rec(2, 0, 1)), poll(9, 1, Rec(1, 1, 1, problem="checksum")), READ,
-         final(Rec(1, 0, 3)), fail(3, 0), poll(9, 2, Rec(3, 0, 5))]
+        [
+            *ALL_THREE,
+            poll(9, 0, Rec(2, 0, 1)),
+            poll(9, 1, Rec(1, 1, 1, problem="checksum")),
+            READ,
+            final(Rec(1, 0, 3)),
+            fail(3, 0),
+            poll(9, 2, Rec(3, 0, 5)),
+        ]
     ),
     "out of order": Folder(
-        [*ALL_THREE, poll(7, 0, Rec(1, 0, 0), Rec(1, 2, 2)), poll(7, 1, Rec(1, 1, 1)),
-         poll(7, 2, Rec(1, 2, 2), Rec(1, 0, 0)), poll(9, 0, Rec(1, 0, 0)), event(9, "seek"),
-         poll(9, 1, Rec(1, 2, 2)), READ,
-         ok(2, 0, 4), ok(2, 1, 3), final(Rec(2, 1, 3), Rec(2, 0, 4)), info(2, 2)],
+        [
+            *ALL_THREE,
+            poll(7, 0, Rec(1, 0, 0), Rec(1, 2, 2)),
+            poll(7, 1, Rec(1, 1, 1)),
+            poll(7, 2, Rec(1, 2, 2), Rec(1, 0, 0)),
+            poll(9, 0, Rec(1, 0, 0)),
+            event(9, "seek"),
+            poll(9, 1, Rec(1, 2, 2)),
+            READ,
+            ok(2, 0, 4),
+            ok(2, 1, 3),
+            final(Rec(2, 1, 3), Rec(2, 0, 4)),
+            info(2, 2),
+        ],
         meta={"clients": CLIENTS},
     ),
     "skipping group": Folder([*ALL_THREE, READ, *GROUP, processes(FIRST, 0)]),
     "audited group": Folder(
-        [*ALL_THREE, READ, joins(FIRST), processes(FIRST, 0), commits(FIRST, 1),
-         event(350, "audit", topic=TOPIC, detail="after-processing g one"),
-         fetches(350, 2, asked_s=99)]
+        [
+            *ALL_THREE,
+            READ,
+            joins(FIRST),
+            processes(FIRST, 0),
+            commits(FIRST, 1),
+            event(350, "audit", topic=TOPIC, detail="after-processing g one"),
+            fetches(350, 2, asked_s=99),
+        ]
     ),
     "repeating group": Folder(
-        [*ALL_THREE, READ, joins(FIRST), *(processes(FIRST, 0, op=n) for n in range(3)),
-         commits(FIRST, 2), joins(SECOND), processes(SECOND, 0), fetches(SECOND, 1, asked_s=99)]
+        [
+            *ALL_THREE,
+            READ,
+            joins(FIRST),
+            *(processes(FIRST, 0, op=n) for n in range(3)),
+            commits(FIRST, 2),
+            joins(SECOND),
+            processes(SECOND, 0),
+            fetches(SECOND, 1, asked_s=99),
+        ]
     ),
     "torn": Folder([*transaction("ok"), final(Rec(1, 0, 0))], meta={"clients": CLIENTS}),
     "transactions": Folder(
-        [event(1, "takeover", op=0), *transaction("ok"), *transaction("fail", 1),
-         poll(8, 0, Rec(1, 0, 0), Rec(1, 2, 2)), final(Rec(1, 0, 0), Rec(1, 1, 1, 1))],
+        [
+            event(1, "takeover", op=0),
+            *transaction("ok"),
+            *transaction("fail", 1),
+            poll(8, 0, Rec(1, 0, 0), Rec(1, 2, 2)),
+            final(Rec(1, 0, 0), Rec(1, 1, 1, 1)),
+        ],
         meta={"clients": CLIENTS},
     ),
     "not read to its end": Folder([*ALL_THREE], ends=[end(partition=0, reached=1)]),
@@ -86,7 +122,7 @@ RUNS: Mapping[str, Folder] = {
         faults=[],
     ),
     "nothing at all": Folder([]),
-}  # fmt: skip
+}
 
 
 EVERYTHING = {

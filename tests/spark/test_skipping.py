@@ -81,8 +81,11 @@ def test_a_custom_checker_is_executed_on_an_op_history_that_screening_clears(mon
 
     assert result.anomalies["was-read"].forbidden_count == 1
     assert result.checkers == {
-        "was-read": "ran", "needs-sends": "skipped", "misspelt": "crashed", "cycles": "ran",
-    }  # fmt: skip
+        "was-read": "ran",
+        "needs-sends": "skipped",
+        "misspelt": "crashed",
+        "cycles": "ran",
+    }
     assert "There is no frame 'opps'. Did you mean 'ops'?" in " ".join(result.reasons)
     ((_, frames),) = calls
     for frame in FRAMES.values():

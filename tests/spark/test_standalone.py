@@ -90,8 +90,13 @@ def test_workers_are_sent_our_code_and_the_owners_settings_hold(
 
     ended = subprocess.run(
         [sys.executable, "-c", PROGRAM, master, *keys],
-        env=owned, cwd=ROOT, capture_output=True, text=True, timeout=VERIFY_S, check=False,
-    )  # fmt: skip
+        env=owned,
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=VERIFY_S,
+        check=False,
+    )
 
     assert ended.returncode == 0, ended.stderr
     seen, *told = ended.stdout.split("\n")[:-1]

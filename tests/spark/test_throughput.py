@@ -117,11 +117,19 @@ def in_order(told: Sends) -> Sends:
 def read(length: int) -> list[dict[str, Any]]:
     return [
         {
-            "process": 9, "op": n, "position": 0, "topic": "a", "partition": 0, "offset": n,
-            "value": n, "time_ns": 3 * S + n * 7_000_000, "problem": None, "txn": None,
+            "process": 9,
+            "op": n,
+            "position": 0,
+            "topic": "a",
+            "partition": 0,
+            "offset": n,
+            "value": n,
+            "time_ns": 3 * S + n * 7_000_000,
+            "problem": None,
+            "txn": None,
         }
         for n in range(length)
-    ]  # fmt: skip
+    ]
 
 
 def recorded(spark: SparkSession, path: Path, rows: Mapping[str, Sequence[Row]]) -> History:
@@ -192,11 +200,14 @@ def counted(member: JobRun, sends: list[Row], polls: list[Row]) -> Throughput:
         ]
         own = [
             PartitionGap(
-                topic=topic, partition=partition, acked=len(times), gap_from_ns=since,
+                topic=topic,
+                partition=partition,
+                acked=len(times),
+                gap_from_ns=since,
                 gap_to_ns=until,
             )
             for since, until in steps
-        ]  # fmt: skip
+        ]
         gaps.append(max(own, key=lambda gap: gap.gap_to_ns - gap.gap_from_ns))
         outages += [gap for gap in own if gap.gap_to_ns - gap.gap_from_ns >= S]
     return Throughput(
@@ -206,18 +217,23 @@ def counted(member: JobRun, sends: list[Row], polls: list[Row]) -> Throughput:
         partitions=tuple(gaps),
         outages=outages,
         counts=Counts(
-            acked=kinds["ok"], failed=kinds["fail"], indeterminate=kinds["info"],
-            sends=kinds["ok"] + kinds["fail"] + kinds["info"], reserved=kinds["reserved"],
+            acked=kinds["ok"],
+            failed=kinds["fail"],
+            indeterminate=kinds["info"],
+            sends=kinds["ok"] + kinds["fail"] + kinds["info"],
+            reserved=kinds["reserved"],
             read=len(polls),
         ),
-    )  # fmt: skip
+    )
 
 
 def run_at(path: Path, origin_ns: int, seconds: float) -> RunInput:
     return RunInput(
-        path=path, info=run_of(seconds), contract=Contract(),
+        path=path,
+        info=run_of(seconds),
+        contract=Contract(),
         origin_ns=origin_ns,
-    )  # fmt: skip
+    )
 
 
 @pytest.mark.parametrize("in_files", [True, False])
@@ -261,12 +277,20 @@ def outages_of(spark, path, monkeypatch, acknowledged_s, *, failing_until_s=0, r
     times += [(at_s, 1, "fail") for at_s in range(21, failing_until_s + 1)]
     sends = [
         {
-            "process": 0, "op": op, "type": kind, "topic": "a", "partition": partition,
-            "offset": op, "value": op, "invoke_ns": round(at_s * S) - 1,
-            "complete_ns": round(at_s * S), "error": None, "txn": None,
+            "process": 0,
+            "op": op,
+            "type": kind,
+            "topic": "a",
+            "partition": partition,
+            "offset": op,
+            "value": op,
+            "invoke_ns": round(at_s * S) - 1,
+            "complete_ns": round(at_s * S),
+            "error": None,
+            "txn": None,
         }
         for op, (at_s, partition, kind) in enumerate(sorted(times))
-    ]  # fmt: skip
+    ]
     history = recorded(spark, path, {"send": sends, "poll": read(1), "final": read(1)})
     ((found, _),) = throughputs(history, [JobRun(run=run_at(path, 0, 100))], [WANTED]).values()
     faults = [

@@ -37,10 +37,14 @@ def sampled(path: Path, *samples: dict[str, Any]) -> Path:
     log += batch(4, ERA_MS + 6_000, [change(0, isr=[1, 2, 3])])
     write_metadata(folder, log + batch(5, ERA_MS + 900_000, [no_op()]))
     clocks = [
-        {"sample": "clock", "asked_ns": at * S, "answered_ns": at * S + 1_000_000,
-         "host_ns": (ERA_MS + at * 1000) * 1_000_000 + 500_000}
+        {
+            "sample": "clock",
+            "asked_ns": at * S,
+            "answered_ns": at * S + 1_000_000,
+            "host_ns": (ERA_MS + at * 1000) * 1_000_000 + 500_000,
+        }
         for at in (1, 900)
-    ]  # fmt: skip
+    ]
     write_end_of_run(folder)
     other = {**told(500, 120), "partition": 1}
     lines = [

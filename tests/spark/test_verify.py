@@ -237,10 +237,15 @@ def crash_at_once(suspect_records: DataFrame) -> DataFrame:
 def crash_on_data(sends: DataFrame) -> DataFrame:
     bad = F.raise_error(F.lit("a row that nobody foresaw")).cast("string")
     return sends.select(
-        "topic", "partition", "offset", "value", "process",
-        F.col("complete_ns").alias("time_ns"), bad.alias("kind"),
+        "topic",
+        "partition",
+        "offset",
+        "value",
+        "process",
+        F.col("complete_ns").alias("time_ns"),
+        bad.alias("kind"),
         F.create_map(F.lit("a"), F.lit("b")).alias("detail"),
-    )  # fmt: skip
+    )
 
 
 @pytest.mark.nightly

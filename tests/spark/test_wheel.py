@@ -38,9 +38,14 @@ def _run(
     """Run a program in an empty folder, the wheel's packages first on Python's path."""
     environment = {**os.environ, "PYTHONPATH": str(site), "DOCKER_HOST": "tcp://127.0.0.1:1"}
     return subprocess.run(
-        program, cwd=folder, env=environment, capture_output=True, text=True, timeout=600,
+        program,
+        cwd=folder,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=600,
         check=check,
-    )  # fmt: skip
+    )
 
 
 def _kafka_chaos(

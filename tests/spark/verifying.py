@@ -40,8 +40,11 @@ def damaged(path: Path) -> Path:
 def environment(**more: str) -> dict[str, str]:
     """Return the environment of a program that imports our packages."""
     return {
-        **os.environ, "PYTHONPATH": str(ROOT), "PYSPARK_PYTHON": sys.executable, **more,
-    }  # fmt: skip
+        **os.environ,
+        "PYTHONPATH": str(ROOT),
+        "PYSPARK_PYTHON": sys.executable,
+        **more,
+    }
 
 
 def kafka_chaos(
@@ -50,8 +53,13 @@ def kafka_chaos(
     """Run a command and return how it ended."""
     return subprocess.run(
         command(*arguments),
-        env=environment, cwd=ROOT, capture_output=True, text=True, timeout=VERIFY_S, check=False,
-    )  # fmt: skip
+        env=environment,
+        cwd=ROOT,
+        capture_output=True,
+        text=True,
+        timeout=VERIFY_S,
+        check=False,
+    )
 
 
 def command(*arguments: str | Path) -> list[str]:

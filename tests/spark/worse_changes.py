@@ -29,10 +29,18 @@ _WALL_CLOCK = re.compile(rb'"host_ns": ?\d+')
 _EFFECTS = {"request_hold": "hold", "response_delay": "delay", "connection_reset": "reset"}
 _APIS = ("Produce", "OffsetCommit", "Heartbeat", "ShareFetch", "EndTxn", "InitProducerId")
 _EVIDENCE = (
-    "*.jsonl", "history/*.json", "history/*/*.parquet", "clients/*.json", "cluster/*.json*",
-    "cluster/*/*.json*", "cluster/*/server.log", "cluster/*/metadata", "cluster/*/data*/*/",
-    "cluster/*/data*/*/*", "cluster/*/data*/*-checkpoint",
-)  # fmt: skip
+    "*.jsonl",
+    "history/*.json",
+    "history/*/*.parquet",
+    "clients/*.json",
+    "cluster/*.json*",
+    "cluster/*/*.json*",
+    "cluster/*/server.log",
+    "cluster/*/metadata",
+    "cluster/*/data*/*/",
+    "cluster/*/data*/*/*",
+    "cluster/*/data*/*-checkpoint",
+)
 _ONLY_WITNESSES = ("operations.jsonl", "log-starts.jsonl", "cluster/threads.jsonl")
 """A run need not have these, so only its manifest shows that one is missing."""
 _RULES_BY_FILE = dict.fromkeys(("samples.jsonl", "timeline.jsonl"), "timeline-witnessed")

@@ -19,9 +19,13 @@ GATE_STORIES = (
     "a mirror: a hole",
 )
 GATE_INJECTIONS = (
-    "lost-write", "torn-transaction", "read-beyond-hw", "corrupt-batch", "unexplained-answer",
+    "lost-write",
+    "torn-transaction",
+    "read-beyond-hw",
+    "corrupt-batch",
+    "unexplained-answer",
     "timeline-witnessed (the end)",
-)  # fmt: skip
+)
 
 
 def some(changes, random, *, records=1, evidence=1, faults=("every fault",)):

@@ -55,8 +55,19 @@ def build_foreign_image(kafka: str) -> str:
     sources = b"".join(path.read_bytes() for path in sorted((HERE / "plain_broker").iterdir()))
     name = f"{FOREIGN_IMAGE}-{kafka}-{zlib.crc32(sources):08x}"
     subprocess.run(
-        ["docker", "build", "--tag", name, "--label", "kafka-chaos=1",
-         "--build-arg", f"BASE={broker_image(kafka)}", str(HERE / "plain_broker")],
-        check=True, timeout=600, env={**os.environ, "DOCKER_BUILDKIT": "0"},
-    )  # fmt: skip
+        [
+            "docker",
+            "build",
+            "--tag",
+            name,
+            "--label",
+            "kafka-chaos=1",
+            "--build-arg",
+            f"BASE={broker_image(kafka)}",
+            str(HERE / "plain_broker"),
+        ],
+        check=True,
+        timeout=600,
+        env={**os.environ, "DOCKER_BUILDKIT": "0"},
+    )
     return name

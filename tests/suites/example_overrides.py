@@ -19,11 +19,25 @@ def example_image(stage):
             images.copy_recipe(RECIPE, context := Path(folder, "context"))
             images._write_certificates(context / "certificates")
             subprocess.run(
-                ["docker", "build", "--network", "host", "--target", stage, "--tag", tag, "--label",
-                 "kafka-chaos=1", "--build-arg", f"BASE={images.ensure_base_image(say=print)}",
-                 context],
-                check=True, timeout=1500, env=os.environ | images.builder_environment(),
-            )  # fmt: skip
+                [
+                    "docker",
+                    "build",
+                    "--network",
+                    "host",
+                    "--target",
+                    stage,
+                    "--tag",
+                    tag,
+                    "--label",
+                    "kafka-chaos=1",
+                    "--build-arg",
+                    f"BASE={images.ensure_base_image(say=print)}",
+                    context,
+                ],
+                check=True,
+                timeout=1500,
+                env=os.environ | images.builder_environment(),
+            )
     return tag
 
 

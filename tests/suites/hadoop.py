@@ -102,10 +102,19 @@ def _jars(
         )
         (draft / "pom.xml").write_text(_POM.format(listed))
         subprocess.run(
-            ["mvn", "-q", "-B", "-f", str(draft / "pom.xml"), _COPY, f"-DoutputDirectory={draft}",
-             *options],
-            check=True, timeout=_FETCH_S,
-        )  # fmt: skip
+            [
+                "mvn",
+                "-q",
+                "-B",
+                "-f",
+                str(draft / "pom.xml"),
+                _COPY,
+                f"-DoutputDirectory={draft}",
+                *options,
+            ],
+            check=True,
+            timeout=_FETCH_S,
+        )
         draft.rename(folder)
     return folder
 
@@ -142,9 +151,13 @@ class Hdfs:
     def shell(self, *command: str) -> str:
         """Run one of Hadoop's own programs and return what it prints."""
         return subprocess.run(
-            [*_java(self.conf), *command], env=self.environment(),
-            check=True, capture_output=True, text=True, timeout=120,
-        ).stdout  # fmt: skip
+            [*_java(self.conf), *command],
+            env=self.environment(),
+            check=True,
+            capture_output=True,
+            text=True,
+            timeout=120,
+        ).stdout
 
 
 def _java(conf: Path) -> list[str]:
@@ -204,19 +217,25 @@ def hdfs(home: Path) -> Iterator[Hdfs]:
     )
     subprocess.run(
         [*_java(conf), _NAMENODE, "-format", "-force", "-nonInteractive"],
-        cwd=home, check=True, capture_output=True, timeout=_START_S,
-    )  # fmt: skip
+        cwd=home,
+        check=True,
+        capture_output=True,
+        timeout=_START_S,
+    )
     with ExitStack() as stack:
         stack.enter_context(started(home, conf, "namenode", _NAMENODE))
         datanodes = tuple(
             stack.enter_context(
                 started(
-                    home, conf, f"datanode-{number}", _DATANODE,
+                    home,
+                    conf,
+                    f"datanode-{number}",
+                    _DATANODE,
                     f"-Ddfs.datanode.data.dir={(home / f'data-{number}').as_uri()}",
                 )
             )
             for number in (1, 2)
-        )  # fmt: skip
+        )
         beans = f"http://127.0.0.1:{http}/jmx?qry=Hadoop:service=NameNode,name="
 
         def is_up() -> bool:

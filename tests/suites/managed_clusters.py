@@ -175,10 +175,15 @@ def oauth_cluster(*, token_lifetime_s: int = 3600) -> Iterator[ManagedCluster]:
             ),
         }
         with _cluster(
-            1, settings, java_login=java_login, login=login(USER), admin_login=login(_ADMIN),
-            endpoint=endpoint, files={"jwks.json": endpoint.jwks()},
+            1,
+            settings,
+            java_login=java_login,
+            login=login(USER),
+            admin_login=login(_ADMIN),
+            endpoint=endpoint,
+            files={"jwks.json": endpoint.jwks()},
             jvm_flags=f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={jwks}",
-        ) as cluster:  # fmt: skip
+        ) as cluster:
             yield cluster
 
 
@@ -236,9 +241,12 @@ def _add_data(cluster: ManagedCluster) -> None:
     for topic in topics:
         for number in range(PARTITIONS * RECORDS_PER_PARTITION):
             producer.produce(
-                topic, json.dumps({"existing": topic, "number": number}), f"key-{number}",
-                partition=number % PARTITIONS, on_delivery=lambda error, _: errors.append(error),
-            )  # fmt: skip
+                topic,
+                json.dumps({"existing": topic, "number": number}),
+                f"key-{number}",
+                partition=number % PARTITIONS,
+                on_delivery=lambda error, _: errors.append(error),
+            )
     assert producer.flush(_TIMEOUT_S) == 0
     assert not any(errors), errors
     offsets = [TopicPartition("orders", number, COMMITTED_OFFSET) for number in range(PARTITIONS)]

@@ -41,9 +41,12 @@ def staging():
     """A container outside the run, and the address at which it is published to containers."""
     engine, (port,) = connect(), free_ports(1)
     container = engine.containers.run(
-        ensure_agent_image(say=print), ["-c", SERVER], entrypoint="python3", detach=True,
+        ensure_agent_image(say=print),
+        ["-c", SERVER],
+        entrypoint="python3",
+        detach=True,
         ports={"7000/tcp": port},
-    )  # fmt: skip
+    )
     try:
         container.reload()
         network = container.attrs["NetworkSettings"]["Networks"]["bridge"]
@@ -65,17 +68,23 @@ def services(kafka_image, host, port, db_port):
         hosts = f"{host} $$(ip route | awk '/default/ {{print $$3}}')"
         visits = f"for h in {hosts}; do echo {name} >/dev/tcp/$$h/{port}; done"
         return {
-            "image": ensure_agent_image(say=print), "env_file": "app.env",
+            "image": ensure_agent_image(say=print),
+            "env_file": "app.env",
             "entrypoint": ["bash", "-c", f'{visits}; exec python3 -c "$$0"', SERVER],
-        }  # fmt: skip
+        }
 
     settings = {
-        "NODE_ID": 1, "PROCESS_ROLES": "broker,controller", "HEAP_OPTS": "-Xmx256m",
-        "KRAFT_CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw", "CONTROLLER_QUORUM_VOTERS": "1@kafka:9093",
-        "CONTROLLER_LISTENER_NAMES": "CONTROLLER", "OFFSETS_TOPIC_REPLICATION_FACTOR": 1,
-        "LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093", "OFFSETS_TOPIC_NUM_PARTITIONS": 1,
+        "NODE_ID": 1,
+        "PROCESS_ROLES": "broker,controller",
+        "HEAP_OPTS": "-Xmx256m",
+        "KRAFT_CLUSTER_ID": "4L6g3nShT-eMCtK--X86sw",
+        "CONTROLLER_QUORUM_VOTERS": "1@kafka:9093",
+        "CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+        "OFFSETS_TOPIC_REPLICATION_FACTOR": 1,
+        "LISTENERS": "PLAINTEXT://:9092,CONTROLLER://:9093",
+        "OFFSETS_TOPIC_NUM_PARTITIONS": 1,
         "ADVERTISED_LISTENERS": "PLAINTEXT://localhost:9092",
-    }  # fmt: skip
+    }
     environment = {f"KAFKA_{name}": value for name, value in settings.items()}
     work = f"env; echo worker >/dev/tcp/{host}/{port}; exec {CONSUMER} >/dev/tcp/db/7000"
     return {
@@ -83,10 +92,12 @@ def services(kafka_image, host, port, db_port):
         "db": visitor("db") | {"ports": [f"127.0.0.1:{db_port}:7000"], "hostname": "store"},
         "mailer": visitor("mailer"),
         "worker": {
-            "image": kafka_image, "env_file": "app.env", "entrypoint": ["bash", "-c", work],
+            "image": kafka_image,
+            "env_file": "app.env",
+            "entrypoint": ["bash", "-c", work],
             "depends_on": ["kafka", "db", "mailer"],
         },
-    }  # fmt: skip
+    }
 
 
 def test_staging_is_reached_only_on_request_and_no_secret_is_kept(tmp_path, foreign_image, staging):
@@ -104,16 +115,38 @@ def test_staging_is_reached_only_on_request_and_no_secret_is_kept(tmp_path, fore
 
     def execute(*words):
         return subprocess.run(
-            [sys.executable, "-m", "kafka_chaos.cli.main", *words], stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, text=True, timeout=1200, check=False,
-        )  # fmt: skip
+            [sys.executable, "-m", "kafka_chaos.cli.main", *words],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            timeout=1200,
+            check=False,
+        )
 
     done = execute(
-        "run", "--compose", tmp_path / "c.yaml", "--compose-egress", "mailer", "--json",
-        "--app-service", "worker", "--app-instances", "1", "--app-input", "orders",
-        "--app-dump", dump, "--faults", "app_kill(after=nothing)", "--duration", "12s",
-        "--seed", "1", "--store", tmp_path / "runs",
-    )  # fmt: skip
+        "run",
+        "--compose",
+        tmp_path / "c.yaml",
+        "--compose-egress",
+        "mailer",
+        "--json",
+        "--app-service",
+        "worker",
+        "--app-instances",
+        "1",
+        "--app-input",
+        "orders",
+        "--app-dump",
+        dump,
+        "--faults",
+        "app_kill(after=nothing)",
+        "--duration",
+        "12s",
+        "--seed",
+        "1",
+        "--store",
+        tmp_path / "runs",
+    )
 
     assert done.returncode == 0, done.stdout
     assert container.logs().split() == [b"mailer", b"mailer"]

@@ -61,9 +61,15 @@ def test_the_run_asks_which_outputs_are_required_if_one_gets_nothing(tmp_path):
 
 def test_inputs_from_before_the_first_output_are_required_once_the_program_has_begun(tmp_path):
     done, console = checklist(
-        tmp_path, f"{ORDERS} marks_before_sending", *CASES, "--app-instances", "1", "--fail-fast",
-        "--app-stuck-after", "10s",
-    )  # fmt: skip
+        tmp_path,
+        f"{ORDERS} marks_before_sending",
+        *CASES,
+        "--app-instances",
+        "1",
+        "--fail-fast",
+        "--app-stuck-after",
+        "10s",
+    )
 
     assert states(verdict_of(done, tmp_path, "app-missing")) == ["failed", "not tried", "not tried"]
     assert "auto.offset.reset" not in console
@@ -84,10 +90,21 @@ def test_an_instance_that_stays_out_of_its_group_has_hung_although_the_other_wor
 ):
     program = [*FRAGILE_RELAY, "lost its partitions", *["rejoins"] * rejoins]
     done = execute(
-        *CLI, "run", "--app", shlex.join(program), "--app-input", "events", "--app-output",
-        "copies", "--app-cases", "rebalance-in-outage", "--app-stuck-after", "15s",
-        "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        shlex.join(program),
+        "--app-input",
+        "events",
+        "--app-output",
+        "copies",
+        "--app-cases",
+        "rebalance-in-outage",
+        "--app-stuck-after",
+        "15s",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, *["app-stuck"] * (not rejoins))
     assert states(report) == ["passed" if rejoins else "failed"]
@@ -107,10 +124,21 @@ def test_a_program_that_stops_when_it_loses_its_connections_has_hung(
     tmp_path, stops_at, cases, expected
 ):
     done = execute(
-        *CLI, "run", "--app", shlex.join([*FRAGILE_RELAY, stops_at]), "--app-input", "events",
-        "--app-output", "copies", "--app-cases", cases, "--app-stuck-after", "20s",
-        "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        shlex.join([*FRAGILE_RELAY, stops_at]),
+        "--app-input",
+        "events",
+        "--app-output",
+        "copies",
+        "--app-cases",
+        cases,
+        "--app-stuck-after",
+        "20s",
+        "--store",
+        tmp_path,
+    )
 
     assert states(verdict_of(done, tmp_path, *["app-stuck"] * ("failed" in expected))) == expected
 
@@ -118,9 +146,20 @@ def test_a_program_that_stops_when_it_loses_its_connections_has_hung(
 def test_the_mix_fills_a_duration_after_the_cases(tmp_path):
     others = ",".join(name for name in case_steps() if name != "sigterm")
     done = execute(
-        *CLI, "run", *PROGRAMS["recreates_table"].arguments("right"), "--app-instances", "1",
-        "--duration", "70s", "--skip", others, "--seed", "1", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        *PROGRAMS["recreates_table"].arguments("right"),
+        "--app-instances",
+        "1",
+        "--duration",
+        "70s",
+        "--skip",
+        others,
+        "--seed",
+        "1",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path)
     of_cases = {fault for case in report.app["cases"] for fault in case["faults"]}

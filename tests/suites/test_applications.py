@@ -75,9 +75,20 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
     cases = "kill-before-produce,kill-after-end-txn,request-failed"
 
     done = execute(
-        *CLI, "run", "--app", f"{BILLING} --auto-commit", *TOPICS, "--app-cases", cases,
-        "--app-stuck-after", "20s", "--app-lanes", "2", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        f"{BILLING} --auto-commit",
+        *TOPICS,
+        "--app-cases",
+        cases,
+        "--app-stuck-after",
+        "20s",
+        "--app-lanes",
+        "2",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, "app-missing")
     # The first has passed in a lane, and the second has failed there before it failed alone.
@@ -86,19 +97,24 @@ def test_the_checklist_names_the_failed_case_and_its_fix(tmp_path):
         ("request-failed", "passed", True, False),
         ("kill-before-produce", "failed", True, True),
         ("kill-after-end-txn", "not applicable", False, False),
-    ]  # fmt: skip
+    ]
     checked = report.adequacy["invariants-checked"]["figures"]
     assert checked["unsafe-high-watermark"] > 0, "the replicas were not sampled"
     console = console_of(done)
     for text in (
-        "Cases: 1 failed, 1 passed.", "Set enable.auto.commit=false", "session timeout 6 s",
-        "--app-cases kill-before-produce", "kill-before-produce has probably failed (unconfirmed)",
-    ):  # fmt: skip
+        "Cases: 1 failed, 1 passed.",
+        "Set enable.auto.commit=false",
+        "session timeout 6 s",
+        "--app-cases kill-before-produce",
+        "kill-before-produce has probably failed (unconfirmed)",
+    ):
         assert text in console
     (suite,) = JUnitXml.fromfile(str(tmp_path / "latest" / "junit.xml"))
     assert [[r.type for r in case.result] for case in suite] == [
-        [], ["failed"], ["not applicable"],
-    ]  # fmt: skip
+        [],
+        ["failed"],
+        ["not applicable"],
+    ]
     summary = (tmp_path / "latest" / "summary.md").read_text().splitlines()
     failed = next(n for n, line in enumerate(summary) if line.startswith("- Case kill-before"))
     labels = [line.partition(":")[0] for line in summary[failed + 1 : failed + 4]]
@@ -126,9 +142,20 @@ def test_a_case_that_fails_only_in_a_lane_is_unknown(tmp_path):
     flawed = f'{BILLING} $([ "$APP_LANE" = 0 ] || echo --auto-commit)'
 
     done = execute(
-        *CLI, "run", "--app", flawed, *TOPICS, "--app-lanes", "2", "--app-stuck-after", "20s",
-        "--app-cases", "kill-before-produce,response-lost,sigterm", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        flawed,
+        *TOPICS,
+        "--app-lanes",
+        "2",
+        "--app-stuck-after",
+        "20s",
+        "--app-cases",
+        "kill-before-produce,response-lost,sigterm",
+        "--store",
+        tmp_path,
+    )
 
     assert done.returncode == Verdict.UNKNOWN.exit_code, done.stderr
     assert "but passed alone" in console_of(done)
@@ -137,11 +164,22 @@ def test_a_case_that_fails_only_in_a_lane_is_unknown(tmp_path):
 @pytest.mark.nightly
 def test_lanes_with_queries_send_inputs_during_short_faults(tmp_path):
     done = execute(
-        *CLI, "run", "--app", BILLING, *TOPICS, "--app-lanes", "2",
-        "--app-cases", "kill-before-produce,response-lost,sigterm",
-        "--app-expect", "SELECT DISTINCT id FROM orders",
-        "--app-actual", "SELECT DISTINCT `order`.id AS id FROM invoices", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        BILLING,
+        *TOPICS,
+        "--app-lanes",
+        "2",
+        "--app-cases",
+        "kill-before-produce,response-lost,sigterm",
+        "--app-expect",
+        "SELECT DISTINCT id FROM orders",
+        "--app-actual",
+        "SELECT DISTINCT `order`.id AS id FROM invoices",
+        "--store",
+        tmp_path,
+    )
 
     assert all("lane" in case for case in verdict_of(done, tmp_path).app["cases"])
 
@@ -175,9 +213,18 @@ def test_a_bug_fails_its_case_alone(tmp_path, program):
 @pytest.mark.nightly
 def test_an_instance_that_writes_after_its_freeze_fails_that_case(tmp_path):
     done = execute(
-        *CLI, "run", "--app", ZOMBIE, *TOPICS, "--guarantee", "exactly-once",
-        "--app-cases", "frozen", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        ZOMBIE,
+        *TOPICS,
+        "--guarantee",
+        "exactly-once",
+        "--app-cases",
+        "frozen",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, "app-duplicate")
     assert [(case["name"], case["state"]) for case in report.app["cases"]] == [("frozen", "failed")]
@@ -249,10 +296,15 @@ def test_kafka_connect_with_debezium(tmp_path, seed, words, forbidden):
 @pytest.mark.nightly
 def test_a_sink_is_verified_by_its_dump_and_injected_anomalies_are_found(run_scenario):
     result = run_scenario(
-        app=f"{SINK} store {{bootstrap}}", app_input="events", app_dump=f"{SINK} dump",
-        app_record=lambda id_, key: f"{key},{id_}".encode(), guarantee="exactly-once",
-        app_ordered=True, faults=("app_kill", "app_scale"), duration_s=25,
-    )  # fmt: skip
+        app=f"{SINK} store {{bootstrap}}",
+        app_input="events",
+        app_dump=f"{SINK} dump",
+        app_record=lambda id_, key: f"{key},{id_}".encode(),
+        guarantee="exactly-once",
+        app_ordered=True,
+        faults=("app_kill", "app_scale"),
+        duration_s=25,
+    )
 
     assert result.verdict is Verdict.VALID, result.report.reasons
     names = [name for name in INJECTIONS if name.startswith("app-")]
@@ -274,9 +326,16 @@ def test_a_program_that_cannot_restart_is_stuck(tmp_path):
 @pytest.mark.nightly
 def test_a_program_without_output_ends_the_run_with_its_log(tmp_path):
     done = execute(
-        *CLI, "run", "--app", "echo 'No [b]config[/b]'; sleep 600", *TOPICS, "--store", tmp_path,
-        "--app-ready-within", "5s",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        "echo 'No [b]config[/b]'; sleep 600",
+        *TOPICS,
+        "--store",
+        tmp_path,
+        "--app-ready-within",
+        "5s",
+    )
 
     assert done.returncode == 2
     for text in (
@@ -314,17 +373,39 @@ def test_a_service_of_a_compose_file(tmp_path, foreign_image):
     )
     java = ["java", "-Xmx192m", "-cp", "/app/classes:/app/dependency/*"]
     service = {
-        "image": foreign_image, "entrypoint": [*java, "Counts", "exactly_once_v2"], "init": True,
-        "volumes": [f"{streams}/target:/app:ro"], "depends_on": ["kafka-1"],
-    }  # fmt: skip
+        "image": foreign_image,
+        "entrypoint": [*java, "Counts", "exactly_once_v2"],
+        "init": True,
+        "volumes": [f"{streams}/target:/app:ro"],
+        "depends_on": ["kafka-1"],
+    }
     (tmp_path / "app.yaml").write_text(yaml.safe_dump({"services": {"counts": service}}))
 
     done = execute(
-        *CLI, "run", "--compose", EXAMPLES / "compose.yaml", "--compose", tmp_path / "app.yaml",
-        "--app-service", "counts", "--app-input", "orders", "--app-output", "counts",
-        "--guarantee", "exactly-once", "--faults", "app_kill,app_pause,app_wipe,app_scale",
-        "--duration", "40s", "--seed", "1", "--store", tmp_path, KAFKA_IMAGE=foreign_image,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--compose",
+        EXAMPLES / "compose.yaml",
+        "--compose",
+        tmp_path / "app.yaml",
+        "--app-service",
+        "counts",
+        "--app-input",
+        "orders",
+        "--app-output",
+        "counts",
+        "--guarantee",
+        "exactly-once",
+        "--faults",
+        "app_kill,app_pause,app_wipe,app_scale",
+        "--duration",
+        "40s",
+        "--seed",
+        "1",
+        "--store",
+        tmp_path,
+        KAFKA_IMAGE=foreign_image,
+    )
 
     report = verdict_of(done, tmp_path)
     assert len({fault.name for fault in report.faults}) == 4

@@ -50,10 +50,25 @@ TriedOn = Callable[[str], Mapping[str, Tried]]
 def run_claims(claims: Sequence[str], kafka: str, store: Path) -> dict[str, Tried]:
     """Run claims as a user would, and return what came of them by name."""
     ran = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "claims", "run", *claims, "--kafka", kafka,
-         "--json", "--store", str(store)],
-        capture_output=True, text=True, timeout=1500, check=False, env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "claims",
+            "run",
+            *claims,
+            "--kafka",
+            kafka,
+            "--json",
+            "--store",
+            str(store),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=1500,
+        check=False,
+        env={**os.environ, "CI": "1"},
+    )
     assert ran.stdout, ran.stderr
     results = json.loads(ran.stdout)["trials"]
     outcomes = {result["outcome"] for result in results}

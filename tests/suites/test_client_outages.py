@@ -225,9 +225,10 @@ def test_sarama_joins_no_group_while_a_partition_has_no_leader(
     kafka_cluster.await_full_isr([topic], timeout_s=60)
     open_producer(command, {}).call(produce(topic, "a"), 60)
     config = {
-        "bootstrap.servers": kafka_cluster.bootstrap, "group.id": topic,
+        "bootstrap.servers": kafka_cluster.bootstrap,
+        "group.id": topic,
         "auto.offset.reset": "earliest",
-    }  # fmt: skip
+    }
     partitions = set()
 
     def has_read():
@@ -238,10 +239,13 @@ def test_sarama_joins_no_group_while_a_partition_has_no_leader(
     with ExitStack() as stack:
         with chaos(BrokerKill(), kafka_cluster.brokers[2], hold_s=120):
             wait_until(
-                lambda: (state := kafka_cluster.admin.partitions(topic).get((topic, 1)))
-                and state.leader is None,
-                timeout_s=60, what="a partition without a leader",
-            )  # fmt: skip
+                lambda: (
+                    (state := kafka_cluster.admin.partitions(topic).get((topic, 1)))
+                    and state.leader is None
+                ),
+                timeout_s=60,
+                what="a partition without a leader",
+            )
             stack.callback((member := Pipe("consumer", config, command=command)).kill)
             member.call({"op": "subscribe", "topics": [topic]}, 60)
             occurs(has_read, timeout_s=40, what="a record")

@@ -48,8 +48,12 @@ def run(
 ) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [*CLI, "run", "--compose", str(file), "--store", str(folder), "--json", *flags],
-        capture_output=True, text=True, timeout=1500, check=False, env=environment,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=1500,
+        check=False,
+        env=environment,
+    )
 
 
 def nothing_new(done: subprocess.CompletedProcess[str], store: Path) -> tuple[dict[str, Any], Path]:
@@ -68,11 +72,16 @@ def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
     with compose_file_with_data(EXAMPLE, foreign_image, data) as file:
         before = snapshot(data)
         done = run(
-            tmp_path, environment,
-            "--duration", "48s", "--seed", "7",
-            "--faults", "power_loss,partition(listener=replication),broker_pause,gc_pause",
+            tmp_path,
+            environment,
+            "--duration",
+            "48s",
+            "--seed",
+            "7",
+            "--faults",
+            "power_loss,partition(listener=replication),broker_pause,gc_pause",
             file=file,
-        )  # fmt: skip
+        )
 
     assert snapshot(data) == before
     assert "a copy without its Kafka and ZooKeeper data" in console_of(done)
@@ -109,9 +118,16 @@ def test_files_for_the_usual_images_are_understood(
     environment["KAFKA_IMAGE"] = build_foreign_image(kafka)
 
     done = run(
-        tmp_path, environment, "--duration", "48s", "--seed", "7", "--faults", faults,
+        tmp_path,
+        environment,
+        "--duration",
+        "48s",
+        "--seed",
+        "7",
+        "--faults",
+        faults,
         file=SHAPES / f"{shape}.yaml",
-    )  # fmt: skip
+    )
 
     verdict, folder = nothing_new(done, tmp_path)
     assert verdict["kafka"] == kafka
@@ -136,9 +152,17 @@ def test_unedited_files_reach_a_verdict(tmp_path, environment, shapes, kafka):
     first, *others = (SHAPES / f"{shape}.yaml" for shape in shapes)
 
     done = run(
-        tmp_path, environment, *(f"--compose={file}" for file in others),
-        "--duration", "20s", "--seed", "7", "--faults", "broker_kill", file=first,
-    )  # fmt: skip
+        tmp_path,
+        environment,
+        *(f"--compose={file}" for file in others),
+        "--duration",
+        "20s",
+        "--seed",
+        "7",
+        "--faults",
+        "broker_kill",
+        file=first,
+    )
 
     verdict, folder = nothing_new(done, tmp_path)
     assert verdict["kafka"] == kafka
@@ -174,8 +198,12 @@ def test_a_file_that_cannot_be_used_leaves_no_run_folder(
 
     done = subprocess.run(
         [*CLI, "run", "--compose", str(tmp_path / "mine.yaml"), "--store", str(store)],
-        capture_output=True, text=True, timeout=240, check=False, env=environment,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=240,
+        check=False,
+        env=environment,
+    )
 
     assert done.returncode == 2, done.stderr
     assert sentence in console_of(done)
@@ -186,8 +214,11 @@ def test_a_file_that_cannot_be_used_leaves_no_run_folder(
 def test_a_version_that_does_not_exist_is_answered_with_those_that_do(tmp_path: Path) -> None:
     done = subprocess.run(
         [*CLI, "run", "--kafka", "4.99", "--store", str(tmp_path / "runs")],
-        capture_output=True, text=True, timeout=400, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=400,
+        check=False,
+    )
 
     assert done.returncode == 2, done.stderr
     assert DEFAULT_KAFKA in done.stderr
@@ -205,9 +236,17 @@ def test_the_copy_has_its_own_network_and_the_files_settings(tmp_path, environme
     store = tmp_path / "runs"
 
     done = run(
-        store, environment, "--compose", str(tmp_path / "weak.yaml"),
-        "--duration", "20s", "--seed", "7", "--faults", "broker_kill",
-    )  # fmt: skip
+        store,
+        environment,
+        "--compose",
+        str(tmp_path / "weak.yaml"),
+        "--duration",
+        "20s",
+        "--seed",
+        "7",
+        "--faults",
+        "broker_kill",
+    )
 
     verdict, folder = nothing_new(done, store)
     assert {fault["proven"] for fault in verdict["faults"]} == {True}

@@ -24,8 +24,11 @@ def swept(store: Path) -> dict[str, Any]:
     """The document of the default matrix: every acks, both minima, idempotence on and off."""
     done = subprocess.run(
         [sys.executable, "-m", "kafka_chaos.cli.main", "matrix", "--json", "--store", str(store)],
-        capture_output=True, text=True, check=False, env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+        env={**os.environ, "CI": "1"},
+    )
     assert done.returncode == 0, done.stderr
     document: dict[str, Any] = json.loads(done.stdout)
     return document
@@ -40,9 +43,15 @@ def test_every_contract_that_can_be_was_run_and_every_fault_of_it_was_proven(
     swept: dict[str, Any],
 ) -> None:
     assert {contract_of(run) for run in swept["runs"]} == {
-        ("0", 1, False), ("0", 2, False), ("1", 1, False), ("1", 2, False),
-        ("all", 1, True), ("all", 1, False), ("all", 2, True), ("all", 2, False),
-    }  # fmt: skip
+        ("0", 1, False),
+        ("0", 2, False),
+        ("1", 1, False),
+        ("1", 2, False),
+        ("all", 1, True),
+        ("all", 1, False),
+        ("all", 2, True),
+        ("all", 2, False),
+    }
     assert len(swept["left_out"]) == 4
     for run in swept["runs"]:
         assert (run["verdict"], run["proven"]) == ("VALID", 5), run["reasons"]

@@ -27,9 +27,22 @@ def test_a_patch_is_reported_and_a_killed_jvm_keeps_its_coverage(tmp_path):
     patch = announcing_patch(tmp_path, "covered")
 
     done = execute(
-        *CLI, "run", "--brokers", "3", "--faults", "broker_kill", "--duration", "15s",
-        "--seed", "1", "--kafka-patch", patch, "--coverage", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--brokers",
+        "3",
+        "--faults",
+        "broker_kill",
+        "--duration",
+        "15s",
+        "--seed",
+        "1",
+        "--kafka-patch",
+        patch,
+        "--coverage",
+        "--store",
+        tmp_path,
+    )
 
     run = (tmp_path / "latest").resolve()
     victim = verdict_of(done, tmp_path).faults[0].victims[0]
@@ -44,9 +57,18 @@ def test_a_patch_is_reported_and_a_killed_jvm_keeps_its_coverage(tmp_path):
 
 def test_a_search_merges_its_runs(tmp_path):
     done = execute(
-        *CLI, "search", "--budget", "3m", "--duration", "10s", "--seed", "1", "--coverage",
-        "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "search",
+        "--budget",
+        "3m",
+        "--duration",
+        "10s",
+        "--seed",
+        "1",
+        "--coverage",
+        "--store",
+        tmp_path,
+    )
 
     (folder,) = tmp_path.glob("*-search-1")
     first = (folder / "coverage.json").read_text()

@@ -50,9 +50,15 @@ def test_a_documented_command_gives_its_expected_verdict(
     stored = stored_exit_code(command, folder)
 
     done = subprocess.run(
-        ["/bin/sh", "-c", command], cwd=folder, env=variables, stdin=subprocess.DEVNULL,
-        capture_output=True, text=True, timeout=1800, check=False,
-    )  # fmt: skip
+        ["/bin/sh", "-c", command],
+        cwd=folder,
+        env=variables,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=1800,
+        check=False,
+    )
 
     assert "Traceback" not in done.stderr
     expected = documented.expected_exit_code(command)

@@ -45,10 +45,23 @@ def exit_code_of(switches, store):
     console = store / "console.log"
     program = shlex.join([sys.executable, str(PROGRAM), json.dumps(asdict(switches))])
     words = (
-        "run", "--app", program, "--app-input", "in", "--app-output", "out", *ONE_BROKER,
-        "--app-instances", str(switches.instances), "--app-cases", ",".join(switches.cases),
-        "--seed", "1", "--store", store,
-    )  # fmt: skip
+        "run",
+        "--app",
+        program,
+        "--app-input",
+        "in",
+        "--app-output",
+        "out",
+        *ONE_BROKER,
+        "--app-instances",
+        str(switches.instances),
+        "--app-cases",
+        ",".join(switches.cases),
+        "--seed",
+        "1",
+        "--store",
+        store,
+    )
     with console.open("w") as log, subprocess.Popen([*CLI, *words], stdout=log, stderr=log) as run:
         if switches.stalls:
             freeze_client(run, console, switches)

@@ -54,8 +54,12 @@ class Database:
     def run(self, command, text="", *, check=True):
         return subprocess.run(
             ["sh", "-c", f"export COMPOSE_PROJECT_NAME={self._project}; {command}"],
-            input=text.encode(), cwd=self._folder, capture_output=True, check=check, timeout=120,
-        )  # fmt: skip
+            input=text.encode(),
+            cwd=self._folder,
+            capture_output=True,
+            check=check,
+            timeout=120,
+        )
 
     def rows(self, command):
         return [row for _, row in DumpReader(command).read(self.run(command).stdout)]
@@ -68,8 +72,10 @@ def started(folder, stage, variables, ping):
         database.run("docker compose up --detach db")
         wait_until(
             lambda: not database.run(ping, check=False).returncode,
-            timeout_s=120, interval_s=0.5, what=stage,
-        )  # fmt: skip
+            timeout_s=120,
+            interval_s=0.5,
+            what=stage,
+        )
         yield database
     finally:
         database.run("docker compose down --volumes")

@@ -39,13 +39,35 @@ def start_run(tmp_path: Path) -> Iterator[StartRun]:
 
     def start(*flags: str) -> Harness:
         with (tmp_path / "out").open("wb") as out, (tmp_path / "err").open("wb") as err:
-            started.append(subprocess.Popen(
-                [*CLI, "run", *flags, "--brokers", "3", "--producers", "1", "--consumers", "1",
-                 "--topic-partitions", "3", "--broker-config", "broker.session.timeout.ms=9000",
-                 "--broker-config", "replica.lag.time.max.ms=30000", "--duration", "5m",
-                 "--store", str(tmp_path), "--json"],
-                stdout=out, stderr=err, env=QUIET,
-            ))  # fmt: skip
+            started.append(
+                subprocess.Popen(
+                    [
+                        *CLI,
+                        "run",
+                        *flags,
+                        "--brokers",
+                        "3",
+                        "--producers",
+                        "1",
+                        "--consumers",
+                        "1",
+                        "--topic-partitions",
+                        "3",
+                        "--broker-config",
+                        "broker.session.timeout.ms=9000",
+                        "--broker-config",
+                        "replica.lag.time.max.ms=30000",
+                        "--duration",
+                        "5m",
+                        "--store",
+                        str(tmp_path),
+                        "--json",
+                    ],
+                    stdout=out,
+                    stderr=err,
+                    env=QUIET,
+                )
+            )
         wait_until(fault_is_active, timeout_s=300, what="an active fault")
         return started[-1]
 
@@ -99,8 +121,12 @@ def test_leases_heal_the_faults_of_a_killed_harness_and_its_history_is_verified(
 
     verified = subprocess.run(
         [*CLI, "verify", str(killed_run), "--json"],
-        capture_output=True, text=True, timeout=600, check=False, env=QUIET,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=600,
+        check=False,
+        env=QUIET,
+    )
     assert verified.returncode == 3, verified.stderr
     verdict = json.loads(verified.stdout)
     assert verdict["verdict"] == "UNKNOWN"

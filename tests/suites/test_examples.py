@@ -17,9 +17,13 @@ ORDERS = Path(__file__).parents[2] / "examples" / "orders"
 def test_the_shop_loses_orders_with_acks_1_alone_and_says_which(acks: str) -> None:
     done = subprocess.run(
         [Path(sys.executable).with_name("pytest"), "-p", "no:cacheprovider"],
-        cwd=ORDERS, capture_output=True, text=True, timeout=900, check=False,
+        cwd=ORDERS,
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
         env={**os.environ, "CI": "1", "SHOP_ACKS": acks},
-    )  # fmt: skip
+    )
 
     told = re.search(r"(\d+) accepted orders are gone, among them (.*)", done.stdout)
     if acks == "all":

@@ -51,9 +51,12 @@ def test_the_documented_scenario_loses_records_only_before_kip_101(tmp_path, kaf
 @pytest.mark.parametrize("kafka", ["3.5.1", "4.4.0"])
 def test_thread_delays_continue_in_restarted_brokers(tmp_path, kafka):
     result = kafka_chaos.run(
-        seed=1, store=tmp_path, cluster={"kafka": kafka}, faults=("broker_kill", "thread_delay"),
+        seed=1,
+        store=tmp_path,
+        cluster={"kafka": kafka},
+        faults=("broker_kill", "thread_delay"),
         duration_s=40,
-    )  # fmt: skip
+    )
 
     assert_nothing_new(result.run_dir.path, defects=AFTER_LEADER_CHANGE)
     details = result.report.faults[0].evidence["heal"]["details"]

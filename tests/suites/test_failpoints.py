@@ -286,10 +286,14 @@ def test_leases_heal_each_fault_after_the_harness_is_killed(cluster):
     victims = dict(zip(("pause", "crash", "io_error"), cluster.brokers, strict=True))
     exits = {action: len(cluster.exit_statuses(victim)) for action, victim in victims.items()}
     commands = [
-        {"container_pid": cluster.pid(victim), "name": action, "action": action,
-         "sites": [site.rule for site in sites]}
+        {
+            "container_pid": cluster.pid(victim),
+            "name": action,
+            "action": action,
+            "sites": [site.rule for site in sites],
+        }
         for action, victim in victims.items()
-    ]  # fmt: skip
+    ]
 
     def new_exits():
         return {a: cluster.exit_statuses(victim)[exits[a] :] for a, victim in victims.items()}

@@ -311,9 +311,10 @@ def test_a_fetch_stall_leaves_other_requests_working(
             # Requests of any other kind are answered, and the follower hears of its own exclusion.
             await_connects(follower.container, f"broker-{leader.node_id}")
             wait_until(
-                lambda: follower not in cluster.isr_of(READY, 0), timeout_s=120,
+                lambda: follower not in cluster.isr_of(READY, 0),
+                timeout_s=120,
                 what="a follower that cannot fetch to leave the ISR",
-            )  # fmt: skip
+            )
             assert cluster.leader_known_by(follower, READY, 0) == leader
         finally:
             healed = fault.heal(there, (leader, follower))

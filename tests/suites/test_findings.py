@@ -88,12 +88,18 @@ def test_a_purged_retry_gives_its_sequence_numbers_to_the_next_transaction(
         producer.commit_transaction(120)
 
     with chaos(ResponseDrop("Produce", limit=1), LeaderOf("orders", 0)):
-        producer = Producer({
-            "bootstrap.servers": kafka_cluster.bootstrap, "transactional.id": "writer",
-            "transaction.timeout.ms": 300_000, "linger.ms": 2000,
-            "retry.backoff.ms": backoff_ms, "retry.backoff.max.ms": backoff_ms,
-            "statistics.interval.ms": 100, "stats_cb": lambda s: statistics.update(json.loads(s)),
-        })  # fmt: skip
+        producer = Producer(
+            {
+                "bootstrap.servers": kafka_cluster.bootstrap,
+                "transactional.id": "writer",
+                "transaction.timeout.ms": 300_000,
+                "linger.ms": 2000,
+                "retry.backoff.ms": backoff_ms,
+                "retry.backoff.max.ms": backoff_ms,
+                "statistics.interval.ms": 100,
+                "stats_cb": lambda s: statistics.update(json.loads(s)),
+            }
+        )
         producer.init_transactions(120)
         producer.begin_transaction()
         for _ in range(2):
@@ -153,7 +159,9 @@ def test_kafkajs_returns_a_record_if_a_later_transaction_aborts_first(
 
     read = subprocess.check_output(
         ["node", "-e", READ_COMMITTED_JS, kafka_cluster.bootstrap],
-        cwd=Path(adapter).parent, text=True, timeout=120,
-    )  # fmt: skip
+        cwd=Path(adapter).parent,
+        text=True,
+        timeout=120,
+    )
 
     assert read.split() == expected

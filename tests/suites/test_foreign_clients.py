@@ -24,10 +24,28 @@ REFERENCE = CLIENTS / "reference.py"
 def run(store: Path, *flags: str) -> tuple[dict[str, Any], dict[str, Any]]:
     """Run under faults; return the verdict's document and run.json."""
     done = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "run", *flags, "--duration", "20s",
-         "--seed", "5", "--faults", "broker_kill,partition", "--json", "--store", str(store)],
-        capture_output=True, text=True, timeout=900, check=False, env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "run",
+            *flags,
+            "--duration",
+            "20s",
+            "--seed",
+            "5",
+            "--faults",
+            "broker_kill,partition",
+            "--json",
+            "--store",
+            str(store),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
+        env={**os.environ, "CI": "1"},
+    )
     assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-3000:]
     return json.loads(done.stdout), json.loads((store / "latest" / "run.json").read_text())
 

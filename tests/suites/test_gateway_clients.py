@@ -97,9 +97,12 @@ class Trial:
         for partition in PARTITIONS:
             number = next(self.numbers)
             producer.produce(
-                topic, b"%d" % number, b"key-%d" % (number % 30), partition=partition,
+                topic,
+                b"%d" % number,
+                b"key-%d" % (number % 30),
+                partition=partition,
                 on_delivery=lambda error, record: reports.append(not error and record.value()),
-            )  # fmt: skip
+            )
         assert producer.flush(LIMIT_S) == 0
         return set(filter(None, reports))
 
@@ -141,8 +144,10 @@ class Trial:
         first = next(self.numbers)
         wait_until(
             lambda: sum(int(value) > first for value in self.read) >= 10,
-            timeout_s=LIMIT_S, stop=self.stop, what=f"new records {when}",
-        )  # fmt: skip
+            timeout_s=LIMIT_S,
+            stop=self.stop,
+            what=f"new records {when}",
+        )
 
 
 def request(cluster, api, version):
@@ -181,9 +186,10 @@ def exchange(trial, library, protocol="classic", *, is_transactional=False):
     if is_transactional:
         writing |= {"transactional.id": "writer", "transaction.timeout.ms": 120_000}
     reading = member_config(
-        "billing", {"group.protocol": protocol} if protocol == "consumer" else {},
+        "billing",
+        {"group.protocol": protocol} if protocol == "consumer" else {},
         isolation="read_committed" if is_transactional else "read_uncommitted",
-    )  # fmt: skip
+    )
     trial.create("orders")
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
         module = confluent_kafka if library == "librdkafka" else foreign_client
@@ -267,8 +273,10 @@ class TestWithPrefix:
     @pytest.fixture(scope="class")
     @staticmethod
     def cluster():
-        share_state = {f"share.coordinator.state.topic.{key}": "1" for key in
-                       ("replication.factor", "min.isr", "num.partitions")}  # fmt: skip
+        share_state = {
+            f"share.coordinator.state.topic.{key}": "1"
+            for key in ("replication.factor", "min.isr", "num.partitions")
+        }
         with one_broker(**short_sessions(DEFAULT_KAFKA), **share_state) as started:
             yield started
 
@@ -312,10 +320,14 @@ class TestWithPrefix:
         properties.write_text(f"group.protocol={protocol}\n")
 
         relay(
-            trial, [*java, "Counts", "exactly_once_v2"], "orders", "counts",
-            KAFKA_CLIENT_PROPERTIES=str(properties), APP_STATE_DIR=str(tmp_path),
+            trial,
+            [*java, "Counts", "exactly_once_v2"],
+            "orders",
+            "counts",
+            KAFKA_CLIENT_PROPERTIES=str(properties),
+            APP_STATE_DIR=str(tmp_path),
             ROCKSDB_SHAREDLIB_DIR=str(tmp_path),
-        )  # fmt: skip
+        )
 
         assert group_type(trial, "counts") == protocol
         assert sorted(trial.read) == sorted(trial.written)

@@ -121,13 +121,18 @@ def test_a_datanode_that_dies_on_the_way_changes_no_verdict(cluster: Hdfs, tmp_p
     with log.open("w") as told:
         going = subprocess.Popen(
             command("verify", f"{cluster.uri}/runs/many", "--json"),
-            env=cluster.environment(), cwd=ROOT, stdout=subprocess.PIPE, stderr=told, text=True,
-        )  # fmt: skip
+            env=cluster.environment(),
+            cwd=ROOT,
+            stdout=subprocess.PIPE,
+            stderr=told,
+            text=True,
+        )
         # Tasks read the history now, row group by row group.
         wait_until(
             lambda: "Comparing digests" in log.read_text() or going.poll() is not None,
-            timeout_s=300, what="the first pass over the history",
-        )  # fmt: skip
+            timeout_s=300,
+            what="the first pass over the history",
+        )
         cluster.datanodes[0].kill()
         stdout, _ = going.communicate(timeout=600)
 

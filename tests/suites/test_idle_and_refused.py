@@ -20,11 +20,29 @@ CASES = ("idle-input", "idle-after-marker", "endpoint-refuses")
 )
 def test_each_case_fails_only_for_the_program_with_its_bug(tmp_path, variant, state, anomalies):
     done = execute(
-        *CLI, "run", "--app", shlex.join([*NOTIFIER, variant]), "--app-instances", "1",
-        "--app-input", "orders", "--app-endpoint", "auto", "--app-endpoint-status", "401",
-        "--app-cases", ",".join(CASES), "--app-outage", "25s", "--app-stuck-after", "15s",
-        "--rate", "100", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        shlex.join([*NOTIFIER, variant]),
+        "--app-instances",
+        "1",
+        "--app-input",
+        "orders",
+        "--app-endpoint",
+        "auto",
+        "--app-endpoint-status",
+        "401",
+        "--app-cases",
+        ",".join(CASES),
+        "--app-outage",
+        "25s",
+        "--app-stuck-after",
+        "15s",
+        "--rate",
+        "100",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, *anomalies)
     assert {case["name"]: case["state"] for case in report.app["cases"]} == dict.fromkeys(

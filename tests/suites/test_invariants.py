@@ -29,9 +29,23 @@ def test_a_seeded_bug_breaks_its_invariant(tmp_path, name, anomaly):
     build.main([str(bug.affected.edits), "--output", str(jar)])
 
     done = execute(
-        *CLI, "search", "--workload", bug.workload, "--kafka", bug.affected.kafka, "--seed", "1",
-        "--kafka-patch", jar, "--budget", "10m", "--stop-at", anomaly, "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "search",
+        "--workload",
+        bug.workload,
+        "--kafka",
+        bug.affected.kafka,
+        "--seed",
+        "1",
+        "--kafka-patch",
+        jar,
+        "--budget",
+        "10m",
+        "--stop-at",
+        anomaly,
+        "--store",
+        tmp_path,
+    )
 
     reports = [json.loads(file.read_text()) for file in tmp_path.glob("*/verdict.json")]
     assert done.returncode == 1, done.stderr

@@ -61,9 +61,13 @@ def test_an_upgrade_replaces_one_patch_with_another(tmp_path):
 
 def test_a_patch_for_another_version_starts_nothing(tmp_path):
     edit = Edit(
-        owner="org.apache.kafka.raft.LeaderState", method="epoch", kind="before", subject="",
-        code="", matches=1,
-    )  # fmt: skip
+        owner="org.apache.kafka.raft.LeaderState",
+        method="epoch",
+        kind="before",
+        subject="",
+        code="",
+        matches=1,
+    )
     build_patch(DEFAULT_KAFKA, [edit], jar := tmp_path / "raft.jar")
     flags = ("--kafka", "0.10.2.2", "--kafka-patch", str(jar), "--store", str(tmp_path / "runs"))
 

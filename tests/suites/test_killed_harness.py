@@ -21,9 +21,17 @@ from tests.suites.witnesses import java_states
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 OF_KAFKA = (
-    "--brokers", "3", "--faults", "broker_kill,broker_pause,partition", "--duration", "20s",
-    "--hold", "4s-5s", "--gap", "1s",
-)  # fmt: skip
+    "--brokers",
+    "3",
+    "--faults",
+    "broker_kill,broker_pause,partition",
+    "--duration",
+    "20s",
+    "--hold",
+    "4s-5s",
+    "--gap",
+    "1s",
+)
 OF_PROGRAM = ("--app", BILLING, *TOPICS, "--app-cases", "frozen,leader-deposed")
 NEXT_RUN = ("--app", BILLING, *TOPICS, "--app-cases", "kill-before-produce")
 # The harness is killed at a random time within this many seconds after it prints the text.
@@ -74,9 +82,11 @@ def await_healed(run):
 
         with closing(ContainerAgent(agent)) as client:
             wait_until(
-                lambda: all(map(is_healed, brokers)), timeout_s=300, interval_s=1,
+                lambda: all(map(is_healed, brokers)),
+                timeout_s=300,
+                interval_s=1,
                 what="the leases to heal the faults",
-            )  # fmt: skip
+            )
         assert len(brokers) == 3
 
 

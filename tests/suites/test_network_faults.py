@@ -45,10 +45,13 @@ def cluster(tmp_path_factory):
     with launch(spec, folder=tmp_path_factory.mktemp("cluster")) as started:
         started.create_topic(
             TopicSpec(
-                name=TOPIC, partitions=1, replication_factor=3, assignment=((1, 2, 4),),
+                name=TOPIC,
+                partitions=1,
+                replication_factor=3,
+                assignment=((1, 2, 4),),
                 config=(("message.timestamp.type", "LogAppendTime"),),
             )
-        )  # fmt: skip
+        )
         started.await_full_isr([TOPIC], timeout_s=60)
         yield started
 

@@ -29,8 +29,11 @@ STEPS = [
 
 
 NETWORKS = [
-    "latency(ms=200,jitter=50)", "packet_loss(percent=5)", "bandwidth(kbit=500)", "address_change",
-]  # fmt: skip
+    "latency(ms=200,jitter=50)",
+    "packet_loss(percent=5)",
+    "bandwidth(kbit=500)",
+    "address_change",
+]
 HOSTS = ["clock_jump", "host_vanish", "cpu_limit", "partition(shape=ring)"]
 
 
@@ -77,9 +80,19 @@ def killed_run(tmp_path):
     ]
     (tmp_path / "steps.yaml").write_text(json.dumps({"steps": steps}))
     flags = [
-        "--kafka", "2.8.2", "--brokers", "4", "--max-at-once", "7", "--lease-margin", "5s",
-        "--producers", "1", "--consumers", "1",
-    ]  # fmt: skip
+        "--kafka",
+        "2.8.2",
+        "--brokers",
+        "4",
+        "--max-at-once",
+        "7",
+        "--lease-margin",
+        "5s",
+        "--producers",
+        "1",
+        "--consumers",
+        "1",
+    ]
     journal = tmp_path / "latest" / "faults.jsonl"
     with subprocess.Popen(
         [*CLI, "run", tmp_path / "steps.yaml", *flags, "--store", tmp_path]

@@ -38,9 +38,12 @@ def test_failures_are_found_although_a_kill_has_ended_some_of_them(tmp_path):
     report = verdict_of(tmp_path, kill, *flags, "--workload", "consumer_group", patch="nodes.toml")
 
     assert kinds_ruled(report, "forbidden") >= {
-        ("deadlock", "cycle"), ("deadlock", "blocked"), ("dead-thread", "stopped"),
-        ("log-dir-offline", "failed"), ("coordinator-load-failed", "group"),
-    }  # fmt: skip
+        ("deadlock", "cycle"),
+        ("deadlock", "blocked"),
+        ("dead-thread", "stopped"),
+        ("log-dir-offline", "failed"),
+        ("coordinator-load-failed", "group"),
+    }
     nodes = {each.kind: each.detail["node"] for each in report.anomalies["deadlock"].examples}
     assert nodes == {"cycle": "1", "blocked": "2"}
     (directory,) = report.anomalies["log-dir-offline"].examples

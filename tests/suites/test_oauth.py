@@ -23,12 +23,29 @@ def cluster():
 def run(cluster, properties, folder, *flags):
     return subprocess.run(
         [
-            sys.executable, "-m", "kafka_chaos", "run", "undisturbed", "--duration", "12s",
-            "--bootstrap", cluster.bootstrap, "--client-config", properties,
-            "--replication-factor", "1", "--min-isr", "1", *flags,
+            sys.executable,
+            "-m",
+            "kafka_chaos",
+            "run",
+            "undisturbed",
+            "--duration",
+            "12s",
+            "--bootstrap",
+            cluster.bootstrap,
+            "--client-config",
+            properties,
+            "--replication-factor",
+            "1",
+            "--min-isr",
+            "1",
+            *flags,
         ],
-        cwd=folder, capture_output=True, text=True, timeout=600, check=False,
-    )  # fmt: skip
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        timeout=600,
+        check=False,
+    )
 
 
 @pytest.mark.parametrize(

@@ -34,8 +34,11 @@ HELD_REQUESTS = (
     "--rate", "200", "--seed", "1",
 )  # fmt: skip
 ALWAYS_CHECKED = (
-    "unsafe-high-watermark", "incomplete-replica", "unsafe-quorum", "derived-state-divergence",
-)  # fmt: skip
+    "unsafe-high-watermark",
+    "incomplete-replica",
+    "unsafe-quorum",
+    "derived-state-divergence",
+)
 
 
 def assert_invariants_checked(report):

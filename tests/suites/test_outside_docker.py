@@ -63,8 +63,12 @@ def _command(cluster: DockerCluster, store: Path, *flags: str) -> list[str]:
 def _run(cluster: DockerCluster, store: Path, *flags: str) -> dict[str, Any]:
     done = subprocess.run(
         _command(cluster, store, *flags),
-        capture_output=True, text=True, timeout=900, check=False, env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
+        env={**os.environ, "CI": "1"},
+    )
     assert done.stdout, done.stderr[-3000:]
     verdict: dict[str, Any] = json.loads(done.stdout)
     return verdict

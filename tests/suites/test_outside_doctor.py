@@ -39,10 +39,19 @@ def cluster():
 
 def command(name, cluster, *flags, properties=None):
     return execute(
-        sys.executable, "-m", "kafka_chaos", name, "--bootstrap", cluster.bootstrap,
-        "--client-config", properties or cluster.client_config, "--app-may-read", "rates", *flags,
+        sys.executable,
+        "-m",
+        "kafka_chaos",
+        name,
+        "--bootstrap",
+        cluster.bootstrap,
+        "--client-config",
+        properties or cluster.client_config,
+        "--app-may-read",
+        "rates",
+        *flags,
         DOCKER_HOST=f"unix://{cluster.client_config.parent}/no-engine",
-    )  # fmt: skip
+    )
 
 
 def grant_only(cluster, acls):
@@ -51,17 +60,25 @@ def grant_only(cluster, acls):
     def binding(resource, operation):
         flag, name, *pattern = resource.split()
         return AclBinding(
-            ResourceType[flag[2:].replace("-", "_").upper()], name,
+            ResourceType[flag[2:].replace("-", "_").upper()],
+            name,
             ResourcePatternType.PREFIXED if pattern else ResourcePatternType.LITERAL,
-            f"User:{USER}", "*", AclOperation[operation.replace("Configs", "_Configs").upper()],
+            f"User:{USER}",
+            "*",
+            AclOperation[operation.replace("Configs", "_Configs").upper()],
             AclPermissionType.ALLOW,
-        )  # fmt: skip
+        )
 
     admin, wanted = AdminClient(cluster.admin), [binding(*each) for each in acls]
     every = AclBindingFilter(
-        ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY,
+        ResourceType.ANY,
+        None,
+        ResourcePatternType.ANY,
+        None,
+        None,
+        AclOperation.ANY,
         AclPermissionType.ANY,
-    )  # fmt: skip
+    )
     admin.delete_acls([every])[every].result(60)
     for future in admin.create_acls(wanted).values() if wanted else ():
         future.result(60)

@@ -66,17 +66,33 @@ def test_a_marker_is_written_listed_and_deleted(cluster, route):
 def test_every_kind_of_request_of_the_tenant_succeeds(cluster, route):
     succeeded = Counter()
     tenant = Tenant(
-        name="tenant", **route, random=Random(0), partitions=[(TOPIC, 0)],
-        kafka=cluster.spec.kafka, has_share_groups=True,
-    )  # fmt: skip
+        name="tenant",
+        **route,
+        random=Random(0),
+        partitions=[(TOPIC, 0)],
+        kafka=cluster.spec.kafka,
+        has_share_groups=True,
+    )
 
     def has_all():
         succeeded.update(tenant.act(for_s=5, pause_s=0.05))
         return set(succeeded) == {
-            "AddOffsetsToTxn", "ConsumerGroupHeartbeat", "DeleteGroups", "DescribeGroups", "EndTxn",
-            "InitProducerId", "JoinGroup", "LeaveGroup", "ListGroups", "OffsetCommit",
-            "OffsetDelete", "OffsetFetch", "ShareGroupHeartbeat", "SyncGroup", "TxnOffsetCommit",
-        }  # fmt: skip
+            "AddOffsetsToTxn",
+            "ConsumerGroupHeartbeat",
+            "DeleteGroups",
+            "DescribeGroups",
+            "EndTxn",
+            "InitProducerId",
+            "JoinGroup",
+            "LeaveGroup",
+            "ListGroups",
+            "OffsetCommit",
+            "OffsetDelete",
+            "OffsetFetch",
+            "ShareGroupHeartbeat",
+            "SyncGroup",
+            "TxnOffsetCommit",
+        }
 
     eventually(has_all)
 

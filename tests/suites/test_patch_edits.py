@@ -15,9 +15,13 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 KAFKA = "4.4.0"
 EDIT = Edit(
-    owner="org.apache.kafka.raft.LeaderState", method="epoch", kind="before", subject="",
-    code="return 7;", matches=1,
-)  # fmt: skip
+    owner="org.apache.kafka.raft.LeaderState",
+    method="epoch",
+    kind="before",
+    subject="",
+    code="return 7;",
+    matches=1,
+)
 
 FIX = """
 kafka = "4.4.0"

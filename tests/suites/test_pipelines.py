@@ -121,10 +121,12 @@ def test_services_are_judged_by_queries_on_the_whole_path(tmp_path, flag):
         ],
         "billing": {**common, "command": f"python /billing.py {flag}", "depends_on": ["kafka"]},
         "books": {
-            **common, "command": "python /bookkeeping.py", "depends_on": ["kafka", "billing"],
+            **common,
+            "command": "python /bookkeeping.py",
+            "depends_on": ["kafka", "billing"],
             "environment": {"APP_STATE_ROOT": "/var/lib/kafka-chaos-app"},
         },
-    }  # fmt: skip
+    }
     (compose := tmp_path / "compose.yaml").write_text(yaml.safe_dump({"services": services}))
     stages = {
         "billing": {"service": "billing", "input": "orders", "output": "invoices"},
@@ -133,12 +135,27 @@ def test_services_are_judged_by_queries_on_the_whole_path(tmp_path, flag):
     dump = "echo id; docker compose exec -T books-instance-0 python /bookkeeping.py --print"
 
     done = execute(
-        *CLI, "run", "--compose", compose, "--brokers", "3", "--stages", json.dumps(stages),
-        "--app-dump", dump, "--app-expect", "SELECT id FROM orders",
-        "--app-actual", "SELECT id FROM dump", "--app-stuck-after", "20s",
-        "--app-cases", "kill-before-first-commit,kill-before-produce,kill-before-commit",
-        "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--compose",
+        compose,
+        "--brokers",
+        "3",
+        "--stages",
+        json.dumps(stages),
+        "--app-dump",
+        dump,
+        "--app-expect",
+        "SELECT id FROM orders",
+        "--app-actual",
+        "SELECT id FROM dump",
+        "--app-stuck-after",
+        "20s",
+        "--app-cases",
+        "kill-before-first-commit,kill-before-produce,kill-before-commit",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, *["app-result"] * bool(flag))
     assert blamed(report) == ({"billing"} if flag else set())

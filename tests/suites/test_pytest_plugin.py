@@ -55,9 +55,13 @@ def test_two_share_a_cluster(kafka_cluster, chaos, number):
 def run_suite(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         [sys.executable, "-m", "pytest", "-rA", "-p", "no:cacheprovider", *words],
-        cwd=folder, capture_output=True, text=True, timeout=900, check=False,
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
         env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+    )
 
 
 def test_all_workers_share_one_cluster_that_is_broken_behind_them(tmp_path: Path) -> None:
@@ -65,9 +69,15 @@ def test_all_workers_share_one_cluster_that_is_broken_behind_them(tmp_path: Path
         (tmp_path / f"test_theirs_{number}.py").write_text(SUITE.format(number=number))
 
     done = run_suite(
-        tmp_path, "-n", "2", "--dist", "loadfile", "--chaos=broker_kill,partition",
-        "--chaos-seed=3", "--chaos-store=kept",
-    )  # fmt: skip
+        tmp_path,
+        "-n",
+        "2",
+        "--dist",
+        "loadfile",
+        "--chaos=broker_kill,partition",
+        "--chaos-seed=3",
+        "--chaos-store=kept",
+    )
 
     assert "2 failed, 2 passed" in done.stdout, done.stdout + done.stderr
     assert len(set(re.findall(r"BOOTSTRAP (127\S+)", done.stdout))) == 1

@@ -67,11 +67,15 @@ def produce(address: tuple[str, int], topic: str, partition: int, batch: bytes) 
     """Send one raw produce request, as no client library would; return its error code."""
     body = b"".join(
         (
-            _string("late"), struct.pack(">hi", _ALL_REPLICAS, _LIMIT_MS),
-            struct.pack(">i", 1), _string(topic),
-            struct.pack(">ii", 1, partition), struct.pack(">i", len(batch)), batch,
+            _string("late"),
+            struct.pack(">hi", _ALL_REPLICAS, _LIMIT_MS),
+            struct.pack(">i", 1),
+            _string(topic),
+            struct.pack(">ii", 1, partition),
+            struct.pack(">i", len(batch)),
+            batch,
         )
-    )  # fmt: skip
+    )
     request = struct.pack(">hhi", _PRODUCE, _VERSION, 7) + _string("by-hand") + body
     with socket.create_connection(address, timeout=30) as connection:
         connection.sendall(struct.pack(">i", len(request)) + request)
@@ -97,9 +101,12 @@ def test_a_transaction_that_no_coordinator_ends_is_found(
     # Since KIP-890 brokers ask the coordinator first, unless they are told not to.
     cluster = ClusterSpec(config=(("transaction.partition.verification.enable", "false"),))
     scenario = replace(
-        SCENARIOS["mixed"](), cluster=cluster, workload=Transactional(timeout_s=20),
-        schedule=Script(script=(step,)), duration_s=20,
-    )  # fmt: skip
+        SCENARIOS["mixed"](),
+        cluster=cluster,
+        workload=Transactional(timeout_s=20),
+        schedule=Script(script=(step,)),
+        duration_s=20,
+    )
 
     outcome = run(scenario, seed=7, store=request.config.getoption("--chaos-store"))
 

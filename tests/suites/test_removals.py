@@ -51,9 +51,14 @@ def test_without_faults_only_the_faults_are_missing(run_scenario, name, fields):
 @each_workload
 def test_kills_and_partitions_break_nothing(run_scenario, name, fields):
     result = run_scenario(
-        "mixed", workload_name=name, workload={"partitions": 3, **fields}, duration_s=40,
-        faults=("broker_kill", "partition"), hold_s=(8, 10), **SMALL,
-    )  # fmt: skip
+        "mixed",
+        workload_name=name,
+        workload={"partitions": 3, **fields},
+        duration_s=40,
+        faults=("broker_kill", "partition"),
+        hold_s=(8, 10),
+        **SMALL,
+    )
 
     assert {fault.name for fault in result.report.faults} == {"broker_kill", "partition"}
     if fields.get("tiered"):

@@ -292,9 +292,14 @@ def test_request_faults_work_on_a_users_compose_file(foreign_image, monkeypatch)
 
 def test_on_request_partitions_the_broker_that_received_the_request(run_scenario):
     result = run_scenario(
-        "search", seed=2, duration_s=30, workload_name="consumer_group", cluster={"controllers": 3},
-        faults=("request_hold(api=OffsetCommit)", "partition"), patterns=("on_request",),
-    )  # fmt: skip
+        "search",
+        seed=2,
+        duration_s=30,
+        workload_name="consumer_group",
+        cluster={"controllers": 3},
+        faults=("request_hold(api=OffsetCommit)", "partition"),
+        patterns=("on_request",),
+    )
 
     held, partition, *_ = read_faults(result.run_dir.path)
     (hit,) = recorded_hits(held.details("heal"))
@@ -317,9 +322,13 @@ def test_a_sweep_without_a_client_is_not_confirmed(cluster, leader):
 
 def test_transactions_survive_every_error_and_stop_only_after_fatal_ones(run_scenario):
     result = run_scenario(
-        "mixed", seed=1, duration_s=48, workload_name="transactional", faults=("error_sweep",),
+        "mixed",
+        seed=1,
+        duration_s=48,
+        workload_name="transactional",
+        faults=("error_sweep",),
         hold_s=(40, 40),
-    )  # fmt: skip
+    )
 
     cells = result.report.error_table
     assert result.report.verdict.name == "VALID"

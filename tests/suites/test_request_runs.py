@@ -66,9 +66,12 @@ def test_a_held_end_txn_is_harmless_under_transaction_version_2(tmp_path):
 @pytest.mark.parametrize("idempotence", [False, True])
 def test_dropped_responses_duplicate_records_only_without_idempotence(tmp_path, idempotence):
     result = kafka_chaos.run(
-        seed=1, store=tmp_path, faults=("response_drop(api=Produce)",), duration_s=30,
+        seed=1,
+        store=tmp_path,
+        faults=("response_drop(api=Produce)",),
+        duration_s=30,
         contract={"idempotence": idempotence},
-    )  # fmt: skip
+    )
 
     assert result.verdict is Verdict.VALID, result.report.reasons
     assert ("duplicate" in result.report.anomalies) is not idempotence

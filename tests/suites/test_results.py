@@ -22,9 +22,17 @@ pytestmark = pytest.mark.docker
 PROGRAMS = Path(__file__).with_name("programs")
 FILTER = shlex.join([sys.executable, str(PROGRAMS / "large_orders.py")])
 SETTINGS = (
-    "--app-input", "orders", "--app-output", "large", "--app-instances", "1",
-    "--app-record", '{"id": "{id}", "cents": {int:1..500}}', "--app-stuck-after", "8s",
-)  # fmt: skip
+    "--app-input",
+    "orders",
+    "--app-output",
+    "large",
+    "--app-instances",
+    "1",
+    "--app-record",
+    '{"id": "{id}", "cents": {int:1..500}}',
+    "--app-stuck-after",
+    "8s",
+)
 SUM = ("--app-actual", "SELECT sum(cents) FROM (SELECT DISTINCT id, cents FROM large)")
 CASES = {
     "streams/totals.yaml": "kill-after-produce,kill-before-commit,kill-before-end-txn,frozen",
@@ -37,9 +45,18 @@ CASES = {
 @pytest.mark.nightly
 def test_a_filter_that_commits_early_fails_its_case(tmp_path):
     done = execute(
-        *CLI, "run", "--app", f"{FILTER} --lossy", *SETTINGS, "--app-where", "cents > 300",
-        "--app-cases", "kill-before-produce", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        f"{FILTER} --lossy",
+        *SETTINGS,
+        "--app-where",
+        "cents > 300",
+        "--app-cases",
+        "kill-before-produce",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, "app-result")
     assert kinds_ruled(report, "forbidden") == {("app-result", "missing")}
@@ -57,11 +74,25 @@ def test_a_lost_total_is_found_before_a_later_input_overwrites_it(tmp_path, flag
     cases = ["kill-before-produce", "writes-refused"]
 
     done = execute(
-        *CLI, "run", "--app", f"{program} {flag}", *SETTINGS[:2], "--app-output", "totals",
-        *SETTINGS[4:], "--app-key", key, "--app-cases", ",".join(cases), "--store", tmp_path,
-        "--app-expect", "SELECT key, sum(cents) FROM orders GROUP BY key",
-        "--app-actual", "SELECT key, total FROM latest_totals",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        f"{program} {flag}",
+        *SETTINGS[:2],
+        "--app-output",
+        "totals",
+        *SETTINGS[4:],
+        "--app-key",
+        key,
+        "--app-cases",
+        ",".join(cases),
+        "--store",
+        tmp_path,
+        "--app-expect",
+        "SELECT key, sum(cents) FROM orders GROUP BY key",
+        "--app-actual",
+        "SELECT key, total FROM latest_totals",
+    )
 
     report = verdict_of(done, tmp_path, *["app-result"] * bool(flag))
     assert states(report) == dict.fromkeys(cases, "failed" if flag else "passed")
@@ -74,10 +105,23 @@ def test_a_stall_on_one_output_partition_fails_its_case_and_exempts_no_other(tmp
     program = shlex.join([sys.executable, str(PROGRAMS / "stalling_relay.py")])
 
     done = execute(
-        *CLI, "run", "--app", program, "--app-input", "events", "--app-output", "copies",
-        "--app-instances", "1", "--app-cases", "leader-deposed,kill-before-commit",
-        "--app-stuck-after", "20s", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        program,
+        "--app-input",
+        "events",
+        "--app-output",
+        "copies",
+        "--app-instances",
+        "1",
+        "--app-cases",
+        "leader-deposed,kill-before-commit",
+        "--app-stuck-after",
+        "20s",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, "app-stuck")
     assert states(report) == {"leader-deposed": "failed", "kill-before-commit": "passed"}
@@ -106,9 +150,23 @@ def test_random_faults_end_with_a_comparison_that_notices_an_injected_difference
     expect = "SELECT sum(cents) FROM orders WHERE cents > 300"
 
     done = execute(
-        *CLI, "run", "--app", FILTER, *SETTINGS, "--app-expect", expect, *SUM, "--faults",
-        "app_kill", "--duration", "10s", "--app-stuck-after", "60s", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        FILTER,
+        *SETTINGS,
+        "--app-expect",
+        expect,
+        *SUM,
+        "--faults",
+        "app_kill",
+        "--duration",
+        "10s",
+        "--app-stuck-after",
+        "60s",
+        "--store",
+        tmp_path,
+    )
 
     assert verdict_of(done, tmp_path).app["result"]["comparisons"] == 2
     (outcome,) = self_test(tmp_path / "latest", only=["app-result"]).injections
@@ -123,10 +181,19 @@ def test_a_feed_is_compared_with_avro_from_a_registry(tmp_path):
         ANTI JOIN unconfirmed_feed USING (id) GROUP BY account"""
 
     done = execute(
-        *CLI, "run", EXAMPLES / "intake" / "scenario.yaml", *(f"--compose={f}" for f in files),
-        "--app-expect", "SELECT account, sum(cents) FROM feed GROUP BY account",
-        "--app-actual", actual, "--app-cases", "kill-after-produce", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        EXAMPLES / "intake" / "scenario.yaml",
+        *(f"--compose={f}" for f in files),
+        "--app-expect",
+        "SELECT account, sum(cents) FROM feed GROUP BY account",
+        "--app-actual",
+        actual,
+        "--app-cases",
+        "kill-after-produce",
+        "--store",
+        tmp_path,
+    )
 
     assert verdict_of(done, tmp_path).app["result"]["expected"] == 120
 
@@ -154,9 +221,18 @@ def test_an_example(tmp_path, monkeypatch, file, variant, kind, seed):
         ]
 
     done = execute(
-        *CLI, "run", EXAMPLES / file, *images, "--app-cases", CASES[file], "--seed", seed,
-        "--store", tmp_path, VARIANT=variant,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        EXAMPLES / file,
+        *images,
+        "--app-cases",
+        CASES[file],
+        "--seed",
+        seed,
+        "--store",
+        tmp_path,
+        VARIANT=variant,
+    )
 
     report = verdict_of(done, tmp_path, *["app-result"] * bool(kind))
     assert not kind or ("app-result", kind) in kinds_ruled(report, "forbidden")

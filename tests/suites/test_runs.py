@@ -102,10 +102,25 @@ def test_transactions_are_whole_and_zombies_fenced(run_scenario: RunScenario) ->
 
 def test_a_night_begins_with_the_control_and_finds_every_lost_record(tmp_path: Path) -> None:
     night = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "nightly", "--budget", "1s", "--json",
-         "--keep", "all", "--store", str(tmp_path)],
-        capture_output=True, text=True, timeout=1500, check=False, env={**os.environ, "CI": "1"},
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "nightly",
+            "--budget",
+            "1s",
+            "--json",
+            "--keep",
+            "all",
+            "--store",
+            str(tmp_path),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=1500,
+        check=False,
+        env={**os.environ, "CI": "1"},
+    )
 
     assert night.returncode == 3, night.stderr  # the control alone is UNKNOWN
     document = json.loads(night.stdout)
@@ -125,10 +140,21 @@ def test_sigterm_during_the_first_run_of_the_matrix_gives_a_stopped_night(tmp_pa
     (tmp_path / "night.yaml").write_text("faults: broker_kill\nduration: 5m\n")
     store = tmp_path / "runs"
     with subprocess.Popen(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "nightly", str(tmp_path / "night.yaml"),
-         "--budget", "1h", "--store", str(store)],
-        stderr=subprocess.PIPE, text=True, env={**os.environ, "CI": "1"},
-    ) as night:  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "nightly",
+            str(tmp_path / "night.yaml"),
+            "--budget",
+            "1h",
+            "--store",
+            str(store),
+        ],
+        stderr=subprocess.PIPE,
+        text=True,
+        env={**os.environ, "CI": "1"},
+    ) as night:
         try:
             for awaited in ("run 2: ", "injecting faults"):
                 assert any(awaited in line for line in night.stderr), awaited

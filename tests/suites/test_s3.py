@@ -29,8 +29,9 @@ def owned(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     with (home / "server.log").open("wb") as log:
         server = subprocess.Popen(
             [sys.executable, "-m", "moto.server", "-H", "127.0.0.1", "-p", str(port)],
-            stdout=log, stderr=log,
-        )  # fmt: skip
+            stdout=log,
+            stderr=log,
+        )
     variables = {
         "AWS_ACCESS_KEY_ID": "somebody",
         "AWS_SECRET_ACCESS_KEY": "not a secret",
@@ -53,9 +54,11 @@ def owned(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
     (home / "spark-defaults.conf").write_text(lines)
     try:
         server_files = pafs.S3FileSystem(
-            endpoint_override=f"127.0.0.1:{port}", scheme="http", region="us-east-1",
+            endpoint_override=f"127.0.0.1:{port}",
+            scheme="http",
+            region="us-east-1",
             allow_bucket_creation=True,
-        )  # fmt: skip
+        )
 
         def is_up() -> bool:
             try:

@@ -12,8 +12,11 @@ pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 def command(folder, words):
     return subprocess.run(
         [sys.executable, "-m", "kafka_chaos", *words.split()],
-        cwd=folder, capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 def test_two_shards_inject_faults_with_different_seeds_and_share_an_index(tmp_path):

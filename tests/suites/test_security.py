@@ -38,11 +38,24 @@ def test_a_run_on_a_secured_cluster_keeps_no_secret(tmp_path: Path, flags: tuple
     private.mkdir()
     with (tmp_path / "out").open("wb") as out:
         run = subprocess.Popen(
-            [sys.executable, "-m", "kafka_chaos.cli.main", "run", *flags, "--duration", "20s",
-             "--seed", "5", "--json", "--store", str(store)],
-            stdout=subprocess.PIPE, stderr=out,
+            [
+                sys.executable,
+                "-m",
+                "kafka_chaos.cli.main",
+                "run",
+                *flags,
+                "--duration",
+                "20s",
+                "--seed",
+                "5",
+                "--json",
+                "--store",
+                str(store),
+            ],
+            stdout=subprocess.PIPE,
+            stderr=out,
             env={**os.environ, "CI": "1", "TMPDIR": str(private)},
-        )  # fmt: skip
+        )
     with run:
         files = wait_until(
             lambda: list(private.glob("kafka-chaos-clients-*/*.properties")),
@@ -88,13 +101,31 @@ def test_a_custom_cluster_accepts_a_client_with_its_properties(
     store = tmp_path / "runs"
 
     done = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "run",
-         "--compose", str(tmp_path / "theirs.yaml"),
-         "--client-config", str(tmp_path / "client.properties"), "--duration", "20s", "--seed", "7",
-         "--faults", "broker_kill,client_link", "--json", "--store", str(store)],
-        capture_output=True, text=True, timeout=900, check=False,
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "run",
+            "--compose",
+            str(tmp_path / "theirs.yaml"),
+            "--client-config",
+            str(tmp_path / "client.properties"),
+            "--duration",
+            "20s",
+            "--seed",
+            "7",
+            "--faults",
+            "broker_kill,client_link",
+            "--json",
+            "--store",
+            str(store),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
         env={**os.environ, "CI": "1", "KAFKA_IMAGE": foreign_image},
-    )  # fmt: skip
+    )
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert json.loads(done.stdout)["counts"]["acked"] > 1000
@@ -133,18 +164,44 @@ def test_jks_stores_with_a_client_certificate_and_custom_client_settings(
     )
 
     done = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos.cli.main", "run", *client,
-         "--compose", str(tmp_path / "theirs.yaml"),
-         "--client-config", str(tmp_path / "client.properties"), "--duration", "20s", "--seed", "7",
-         "--producer-config", "request.timeout.ms=4000",
-         "--producer-config", "retry.backoff.ms=200",
-         "--consumer-config", "client.rack=a", "--consumer-config", "fetch.max.wait.ms=250",
-         "--consumer-config", "auto.offset.reset=latest",
-         "--consumer-config", "request.timeout.ms=20000",
-         "--faults", "broker_kill", "--json", "--store", str(tmp_path / "runs")],
-        capture_output=True, text=True, timeout=900, check=False,
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos.cli.main",
+            "run",
+            *client,
+            "--compose",
+            str(tmp_path / "theirs.yaml"),
+            "--client-config",
+            str(tmp_path / "client.properties"),
+            "--duration",
+            "20s",
+            "--seed",
+            "7",
+            "--producer-config",
+            "request.timeout.ms=4000",
+            "--producer-config",
+            "retry.backoff.ms=200",
+            "--consumer-config",
+            "client.rack=a",
+            "--consumer-config",
+            "fetch.max.wait.ms=250",
+            "--consumer-config",
+            "auto.offset.reset=latest",
+            "--consumer-config",
+            "request.timeout.ms=20000",
+            "--faults",
+            "broker_kill",
+            "--json",
+            "--store",
+            str(tmp_path / "runs"),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=900,
+        check=False,
         env={**os.environ, "CI": "1", "KAFKA_IMAGE": foreign_image},
-    )  # fmt: skip
+    )
 
     assert done.returncode == 0, done.stdout + done.stderr
     assert json.loads(done.stdout)["counts"]["acked"] > 300

@@ -48,13 +48,14 @@ def relay_run(folder, *flags, abandons="", broker_image="apache/kafka:4.1.0"):
     )
     (port,), started = free_ports(1), {"condition": "service_started"}
     broker = {
-        "KAFKA_PROCESS_ROLES": "broker,controller", "CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qg",
+        "KAFKA_PROCESS_ROLES": "broker,controller",
+        "CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qg",
         "KAFKA_LISTENERS": "PLAINTEXT://:9093,CONTROLLER://:9099",
         "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9093",
         "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
         "KAFKA_CONTROLLER_QUORUM_VOTERS": "4@localhost:9099",
         "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
-    }  # fmt: skip
+    }
     image = "kafka-chaos-test-relay"
     services = {
         "kafka": {"image": broker_image, "environment": broker},
@@ -62,24 +63,36 @@ def relay_run(folder, *flags, abandons="", broker_image="apache/kafka:4.1.0"):
         "store": {"image": image, "command": ["store"], "ports": [f"127.0.0.1:{port}:8000"]},
         "mailer": {"image": "replaced-by-the-endpoint"},
         "relay": {
-            "image": image, "build": "relay", "command": ["relay"], "init": True,
+            "image": image,
+            "build": "relay",
+            "command": ["relay"],
+            "init": True,
             "environment": {"ABANDONS": abandons},
             "depends_on": {
-                "topics": {"condition": "service_completed_successfully"}, "store": started,
+                "topics": {"condition": "service_completed_successfully"},
+                "store": started,
                 "mailer": started,
             },
         },
-    }  # fmt: skip
+    }
     fetch = (
         f"import urllib.request as r; print(r.urlopen('http://127.0.0.1:{port}').read().decode())"
     )
     scenario = {
-        "compose": "services.yaml", "app-service": "relay", "app-instances": 1, "rate": 40,
-        "topic-partitions": 2, "app-input": ["orders", "refunds"], "app-record": "order {{uuid}}",
+        "compose": "services.yaml",
+        "app-service": "relay",
+        "app-instances": 1,
+        "rate": 40,
+        "topic-partitions": 2,
+        "app-input": ["orders", "refunds"],
+        "app-record": "order {{uuid}}",
         "app-topic-record": {"refunds": '{"refund": {number}, "at": {now_ms}}'},
-        "app-dump": f'{sys.executable} -S -c "{fetch}"', "app-endpoint": "mailer:8000",
-        "app-require": "all", "app-outage": "3s", "app-stuck-after": "12s",
-    }  # fmt: skip
+        "app-dump": f'{sys.executable} -S -c "{fetch}"',
+        "app-endpoint": "mailer:8000",
+        "app-require": "all",
+        "app-outage": "3s",
+        "app-stuck-after": "12s",
+    }
     (folder / "services.yaml").write_text(yaml.safe_dump({"services": services}))
     (folder / "scenario.yaml").write_text(yaml.safe_dump(scenario))
     return [*CLI, "run", folder / "scenario.yaml", "--store", folder, *flags]
@@ -124,9 +137,10 @@ def test_a_job_that_depends_on_the_program_starts_after_it(tmp_path):
     document = yaml.safe_load((tmp_path / "services.yaml").read_text())
     lookup = "import socket; print('found', socket.gethostbyname('relay'))"
     document["services"]["job"] = {
-        "image": "kafka-chaos-test-relay", "entrypoint": ["python3", "-c", lookup],
+        "image": "kafka-chaos-test-relay",
+        "entrypoint": ["python3", "-c", lookup],
         "depends_on": ["relay"],
-    }  # fmt: skip
+    }
     (tmp_path / "services.yaml").write_text(yaml.safe_dump(document))
 
     verdict_of(execute(*command, "--compose-service", "job"), tmp_path)
@@ -197,9 +211,16 @@ def test_an_example(tmp_path, example, variant, case, seed):
     files = (EXAMPLES / example / "compose.yaml", write_override(example, tmp_path / "images.yaml"))
 
     done = execute(
-        *CLI, "run", EXAMPLES / example / "scenario.yaml", *(f"--compose={f}" for f in files),
-        "--seed", seed, "--store", tmp_path, VARIANT=variant,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        EXAMPLES / example / "scenario.yaml",
+        *(f"--compose={f}" for f in files),
+        "--seed",
+        seed,
+        "--store",
+        tmp_path,
+        VARIANT=variant,
+    )
 
     report = verdict_of(done, tmp_path, *(["app-missing"] if case else []))
     assert states(report)[case or "leader-deposed"] == ("failed" if case else "passed")
@@ -209,9 +230,14 @@ def test_an_example(tmp_path, example, variant, case, seed):
 def apicurio():
     (port,) = free_ports(1)
     container = execute(
-        "docker", "run", "--detach", "--label", "kafka-chaos=1", f"--publish=127.0.0.1:{port}:8080",
+        "docker",
+        "run",
+        "--detach",
+        "--label",
+        "kafka-chaos=1",
+        f"--publish=127.0.0.1:{port}:8080",
         example_image("registry"),
-    ).stdout.strip()  # fmt: skip
+    ).stdout.strip()
     url = f"http://127.0.0.1:{port}/apis/ccompat/v6"
 
     def responds():
@@ -265,17 +291,21 @@ def test_protobuf_with_a_join_reference_data_and_a_setup_command(run_scenario, a
     protoc = f"{sys.executable} -m grpc_tools.protoc -I{PROGRAMS} shop.proto"
 
     result = run_scenario(
-        app=f"{sys.executable} {PROGRAMS / 'protobuf_billing.py'}", app_instances=1,
-        app_setup=f'{protoc} --python_out="$APP_STATE_ROOT"', app_registry=apicurio,
+        app=f"{sys.executable} {PROGRAMS / 'protobuf_billing.py'}",
+        app_instances=1,
+        app_setup=f'{protoc} --python_out="$APP_STATE_ROOT"',
+        app_registry=apicurio,
         app_register_schemas=True,
-        app_input="orders,customers", app_joined="payments", app_output="invoices",
+        app_input="orders,customers",
+        app_joined="payments",
+        app_output="invoices",
         app_record='{"id": {number}, "customer": {key}, "placedAt": "{now}", '
         '"lines": [{"price": {key}.5}]}',
         app_topic_record={"payments": '{"order": {number}}', "customers": "Customer {key}"},
         app_topic_key={"orders": "int32:{number}"},
         app_topic_schema={"orders": f"{PROGRAMS / 'shop.proto'}#Order"},
         app_cases="kill-before-produce,aborted-input",
-    )  # fmt: skip
+    )
 
     assert result.verdict.name == "VALID", result.report.reasons
     assert list(states(result.report).values()) == ["passed", "passed"]

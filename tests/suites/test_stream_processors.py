@@ -19,11 +19,21 @@ PROGRAM, CAUTIOUS = (
     for name in ("table_totals.py", "cautious.py")
 )
 SETTINGS = (
-    "--app-input", "orders", "--app-output", "totals", "--app-instances", "1",
-    "--app-record", '{"cents": {int:1..500}}', "--app-stuck-after", "8s",
-    "--app-expect", "SELECT key, sum(cents) AS total FROM orders GROUP BY key",
-    "--app-actual", "SELECT key, total FROM latest_totals",
-)  # fmt: skip
+    "--app-input",
+    "orders",
+    "--app-output",
+    "totals",
+    "--app-instances",
+    "1",
+    "--app-record",
+    '{"cents": {int:1..500}}',
+    "--app-stuck-after",
+    "8s",
+    "--app-expect",
+    "SELECT key, sum(cents) AS total FROM orders GROUP BY key",
+    "--app-actual",
+    "SELECT key, total FROM latest_totals",
+)
 CRC32 = ("--app-partitioner", "crc32")
 
 
@@ -46,8 +56,10 @@ def test_a_start_at_the_end_fails_only_the_cases_that_are_about_it(tmp_path):
     done = run(tmp_path, "latest", "kill-before-first-commit,sigterm,input-expires", *CRC32)
 
     assert states(verdict_of(done, tmp_path, "app-result")) == {
-        "kill-before-first-commit": "failed", "sigterm": "passed", "input-expires": "failed",
-    }  # fmt: skip
+        "kill-before-first-commit": "failed",
+        "sigterm": "passed",
+        "input-expires": "failed",
+    }
     assert "Set auto.offset.reset=earliest" in console_of(done)
     assert "right again" not in console_of(done)
 
@@ -81,9 +93,18 @@ def test_a_lost_state_is_told_from_lost_inputs(tmp_path):
 
 def test_a_program_may_refuse_to_skip_expired_inputs(tmp_path):
     done = execute(
-        *CLI, "run", "--app", CAUTIOUS, *SETTINGS[:2], "--app-output", "copies",
-        "--store", tmp_path, "--app-cases", "sigterm,input-expires",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        CAUTIOUS,
+        *SETTINGS[:2],
+        "--app-output",
+        "copies",
+        "--store",
+        tmp_path,
+        "--app-cases",
+        "sigterm,input-expires",
+    )
 
     report = verdict_of(done, tmp_path)
     assert states(report) == {"sigterm": "passed", "input-expires": "passed"}
@@ -94,32 +115,67 @@ def test_a_program_may_refuse_to_skip_expired_inputs(tmp_path):
 
 def test_a_program_that_stays_up_without_working_has_not_refused(tmp_path):
     done = execute(
-        *CLI, "run", "--app", f"{CAUTIOUS} ignore-errors", *SETTINGS[:2], "--app-output", "copies",
-        "--store", tmp_path, "--app-cases", "input-expires", "--app-stuck-after", "8s",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        f"{CAUTIOUS} ignore-errors",
+        *SETTINGS[:2],
+        "--app-output",
+        "copies",
+        "--store",
+        tmp_path,
+        "--app-cases",
+        "input-expires",
+        "--app-stuck-after",
+        "8s",
+    )
 
     assert states(verdict_of(done, tmp_path, "app-stuck")) == {"input-expires": "failed"}
 
 
 def test_a_result_that_later_inputs_overwrite_does_not_pass_the_start(tmp_path):
     done = execute(
-        *CLI, "run", "--app", CAUTIOUS, *SETTINGS[:2], *SETTINGS[4:10], "--app-output", "copies",
-        "--store", tmp_path, "--app-expect", "SELECT key, cents FROM latest_orders",
-        "--app-actual", "SELECT key, cents FROM latest_copies",
-        "--app-cases", "kill-before-first-commit,sigterm",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        CAUTIOUS,
+        *SETTINGS[:2],
+        *SETTINGS[4:10],
+        "--app-output",
+        "copies",
+        "--store",
+        tmp_path,
+        "--app-expect",
+        "SELECT key, cents FROM latest_orders",
+        "--app-actual",
+        "SELECT key, cents FROM latest_copies",
+        "--app-cases",
+        "kill-before-first-commit,sigterm",
+    )
 
     assert states(verdict_of(done, tmp_path)) == {
-        "kill-before-first-commit": "not applicable", "sigterm": "passed",
-    }  # fmt: skip
+        "kill-before-first-commit": "not applicable",
+        "sigterm": "passed",
+    }
 
 
 def test_a_program_that_stops_committing_has_hung(tmp_path):
     done = execute(
-        *CLI, "run", "--app", f"{CAUTIOUS} stop-committing", *SETTINGS[:2], *SETTINGS[4:6],
-        "--app-output", "copies", "--store", tmp_path, "--app-cases", "leader-deposed",
-        "--app-stuck-after", "8s",
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        f"{CAUTIOUS} stop-committing",
+        *SETTINGS[:2],
+        *SETTINGS[4:6],
+        "--app-output",
+        "copies",
+        "--store",
+        tmp_path,
+        "--app-cases",
+        "leader-deposed",
+        "--app-stuck-after",
+        "8s",
+    )
 
     verdict_of(done, tmp_path, "app-stuck")
     assert "no longer committed" in console_of(done)

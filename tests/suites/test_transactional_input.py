@@ -29,9 +29,18 @@ def test_spring_with_asynchronous_acknowledgments_hangs_until_its_fix(
     tmp_path, version, state, anomalies
 ):
     done = execute(
-        *CLI, "run", "--app", spring_relay(version), *TOPICS, "--app-cases", "transactional-input",
-        "--app-stuck-after", "20s", "--store", tmp_path,
-    )  # fmt: skip
+        *CLI,
+        "run",
+        "--app",
+        spring_relay(version),
+        *TOPICS,
+        "--app-cases",
+        "transactional-input",
+        "--app-stuck-after",
+        "20s",
+        "--store",
+        tmp_path,
+    )
 
     report = verdict_of(done, tmp_path, *anomalies)
     assert [case["state"] for case in report.app["cases"]] == [state]

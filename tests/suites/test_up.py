@@ -27,11 +27,28 @@ def rows(folder: Path) -> list[dict[str, str]]:
 def test_up_injects_faults_until_it_is_stopped(tmp_path: Path) -> None:
     with (tmp_path / "err").open("wb") as err:
         up = subprocess.Popen(
-            [sys.executable, "-m", "kafka_chaos.cli.main", "up", "--faults", "broker_kill,partition",
-             "--seed", "3", "--brokers", "3", "--topic", "payments", "--print-bootstrap",
-             "--store", str(tmp_path / "runs")],
-            stdout=subprocess.PIPE, stderr=err, env={**os.environ, "CI": "1"}, text=True,
-        )  # fmt: skip
+            [
+                sys.executable,
+                "-m",
+                "kafka_chaos.cli.main",
+                "up",
+                "--faults",
+                "broker_kill,partition",
+                "--seed",
+                "3",
+                "--brokers",
+                "3",
+                "--topic",
+                "payments",
+                "--print-bootstrap",
+                "--store",
+                str(tmp_path / "runs"),
+            ],
+            stdout=subprocess.PIPE,
+            stderr=err,
+            env={**os.environ, "CI": "1"},
+            text=True,
+        )
     try:
         assert up.stdout is not None
         bootstrap = up.stdout.readline().strip()

@@ -54,8 +54,11 @@ def perform(cluster, operation, target):
 def valid_run(store, *flags):
     done = subprocess.run(
         [*RUN, "--store", str(store), "--json", "--brokers", "3", *flags],
-        capture_output=True, text=True, timeout=1200, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=1200,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout)
 

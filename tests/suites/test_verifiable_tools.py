@@ -34,8 +34,11 @@ def run_tool(broker, tool, arguments, output):
     with output.open("wb") as file:
         subprocess.run(
             ["docker", "exec", broker.container, "sh", "-c", command],
-            stdout=file, stderr=subprocess.STDOUT, check=True, timeout=90,
-        )  # fmt: skip
+            stdout=file,
+            stderr=subprocess.STDOUT,
+            check=True,
+            timeout=90,
+        )
 
 
 def values_in(paths, name):
@@ -76,10 +79,21 @@ def test_an_acks_1_loss_is_invalid_with_the_right_count(tmp_path):
         run_tool(follower, "VerifiableConsumer", arguments, consumed)
 
     done = subprocess.run(
-        [sys.executable, "-m", "kafka_chaos", "verify", "--json",
-         "--produced", *produced, "--consumed", consumed],
-        capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "kafka_chaos",
+            "verify",
+            "--json",
+            "--produced",
+            *produced,
+            "--consumed",
+            consumed,
+        ],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
     lost = values_in(produced, "producer_send_success") - values_in([consumed], "record_data")
     assert len(lost) == UNREPLICATED

@@ -58,10 +58,17 @@ def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tm
     correct, program = (EXAMPLES / "billing" / "billing.py").read_text(), tmp_path / "billing.py"
     program.write_text(correct.replace('"enable.idempotence": True', '"acks": 1'))
     command = [
-        *CLI, "run", "--watch", "--app", f"{sys.executable} billing.py", *TOPICS,
-        "--app-cases", "kill-before-produce,leader-deposed",
-        "--app-stuck-after", "20s",
-    ]  # fmt: skip
+        *CLI,
+        "run",
+        "--watch",
+        "--app",
+        f"{sys.executable} billing.py",
+        *TOPICS,
+        "--app-cases",
+        "kill-before-produce,leader-deposed",
+        "--app-stuck-after",
+        "20s",
+    ]
 
     with subprocess.Popen(
         command, cwd=tmp_path, stderr=subprocess.PIPE, text=True, env={**os.environ, "CI": "1"}
@@ -93,9 +100,12 @@ def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tm
 @pytest.mark.nightly
 def test_run_scenario_finds_a_loss_on_the_cluster_of_a_correct_run(run_scenario, tmp_path):
     settings = {
-        "app_input": "orders", "app_output": "invoices", "app_cases": "kill-before-produce",
-        "app_stuck_after_s": 20, "store": tmp_path,
-    }  # fmt: skip
+        "app_input": "orders",
+        "app_output": "invoices",
+        "app_cases": "kill-before-produce",
+        "app_stuck_after_s": 20,
+        "store": tmp_path,
+    }
 
     runs = [run_scenario(app=BILLING + flag, **settings) for flag in ("", " --auto-commit", "")]
 

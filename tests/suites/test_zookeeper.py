@@ -341,9 +341,14 @@ def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, lea
 @pytest.mark.nightly
 def test_the_loss_of_a_group_coordinator_is_seen_in_zookeeper_mode(run_scenario):
     outcome = run_scenario(
-        "mixed", seed=3, cluster={"kafka": OLDEST}, workload_name="consumer_group",
-        faults=("broker_kill",), targets=("leader_of(__consumer_offsets)",), duration_s=34,
-    )  # fmt: skip
+        "mixed",
+        seed=3,
+        cluster={"kafka": OLDEST},
+        workload_name="consumer_group",
+        faults=("broker_kill",),
+        targets=("leader_of(__consumer_offsets)",),
+        duration_s=34,
+    )
 
     assert outcome.report.situations["group-coordinator-lost"]["count"] > 0
     # Before 0.11 brokers allow unclean election by default, whatever the data topic sets.

@@ -32,16 +32,23 @@ def write_kafka_log(image, folder):
     }
     with closing(docker.from_env()) as engine:
         broker = engine.containers.run(
-            image, detach=True, environment=settings, user=f"{os.getuid()}:{os.getgid()}",
-            ports={"9092/tcp": ("127.0.0.1", port)}, volumes=[f"{folder}:{LOG_DIR}"],
+            image,
+            detach=True,
+            environment=settings,
+            user=f"{os.getuid()}:{os.getgid()}",
+            ports={"9092/tcp": ("127.0.0.1", port)},
+            volumes=[f"{folder}:{LOG_DIR}"],
             tmpfs={"/etc/kafka": f"uid={os.getuid()}"},
-        )  # fmt: skip
+        )
         try:
-            producer = Producer({
-                "bootstrap.servers": f"127.0.0.1:{port}", "log_level": 0,
-                # By default the send fails if the topic has not been created within 30 s.
-                "topic.metadata.propagation.max.ms": 180_000,
-            })  # fmt: skip
+            producer = Producer(
+                {
+                    "bootstrap.servers": f"127.0.0.1:{port}",
+                    "log_level": 0,
+                    # By default the send fails if the topic has not been created within 30 s.
+                    "topic.metadata.propagation.max.ms": 180_000,
+                }
+            )
             errors = []
             producer.produce("invoices", b"must survive", on_delivery=lambda e, _: errors.append(e))
             producer.flush(180)

@@ -42,8 +42,11 @@ with socket.socket() as caller:
 def shell(container: str, command: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         ["docker", "exec", container, "bash", "-c", command],
-        capture_output=True, text=True, timeout=120, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
 
 
 def java_states(container: str) -> list[str]:

@@ -112,12 +112,22 @@ def report(
 ) -> Report:
     """Return the report of a run with one proven fault, and these anomalies: count, permitted."""
     fault = VerifiedFault(
-        id="1", name="power_loss", target="leader", victims=(1,), injected_at_s=3.0,
-        healed_at_s=9.0, proven=True, destroys_data=destroys_data,
-    )  # fmt: skip
+        id="1",
+        name="power_loss",
+        target="leader",
+        victims=(1,),
+        injected_at_s=3.0,
+        healed_at_s=9.0,
+        proven=True,
+        destroys_data=destroys_data,
+    )
     return Report(
-        run="a-run", scenario=runner.run.name, seed=runner.seed, kafka=runner.run.cluster.kafka,
-        verdict=verdict, reasons=reasons,
+        run="a-run",
+        scenario=runner.run.name,
+        seed=runner.seed,
+        kafka=runner.run.cluster.kafka,
+        verdict=verdict,
+        reasons=reasons,
         reason_details=old_reasons(reasons, [n for n, (_, ok) in anomalies.items() if not ok]),
         anomalies={
             name.replace("_", "-"): AnomalyFinding(
@@ -125,9 +135,12 @@ def report(
             )
             for name, (count, permitted) in anomalies.items()
         },
-        counts=Counts(acked=1234), faults=(fault,), checkers={}, timing_s={},
+        counts=Counts(acked=1234),
+        faults=(fault,),
+        checkers={},
+        timing_s={},
         liveness={"widest": {"gap_s": 12.5}},
-    )  # fmt: skip
+    )
 
 
 @pytest.fixture

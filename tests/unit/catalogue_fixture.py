@@ -33,18 +33,26 @@ def ns(seconds):
 def violation(offset=10, at_s=80, process=2, **detail):
     """Return a violation about a record of client 2 in orders-1."""
     return ViolationExample(
-        topic="orders", partition=1, offset=offset, value=value_of(process, offset or 0),
-        process=process, time_ns=None if at_s is None else round(at_s * S),
+        topic="orders",
+        partition=1,
+        offset=offset,
+        value=value_of(process, offset or 0),
+        process=process,
+        time_ns=None if at_s is None else round(at_s * S),
         detail={key: str(value) for key, value in detail.items()},
-    )  # fmt: skip
+    )
 
 
 def batch(offset, producer=5, epoch=0, at_s=79.5, *, is_control=False, sequence=0):
     return {
-        "base_offset": offset, "last_offset": offset, "producer_id": producer,
-        "producer_epoch": epoch, "max_timestamp_ms": round(at_s * 1000), "is_control": is_control,
+        "base_offset": offset,
+        "last_offset": offset,
+        "producer_id": producer,
+        "producer_epoch": epoch,
+        "max_timestamp_ms": round(at_s * 1000),
+        "is_control": is_control,
         "base_sequence": sequence,
-    }  # fmt: skip
+    }
 
 
 def fault(at_s, until_s, *victims, **more):
@@ -228,11 +236,14 @@ def _more_faults(case):
     for number, (api, process, held_s, delivered_s) in enumerate(case.held):
         hit = hold._hit(
             {
-                "node": 1, "client_id": f"transactor-{process}", "hit_ns": int(ns(held_s)),
-                "delivered_ns": int(ns(delivered_s)), "answered_ns": int(ns(delivered_s + 0.1)),
+                "node": 1,
+                "client_id": f"transactor-{process}",
+                "hit_ns": int(ns(held_s)),
+                "delivered_ns": int(ns(delivered_s)),
+                "answered_ns": int(ns(delivered_s + 0.1)),
                 "api_key": {"EndTxn": 26, "Produce": 0}[api],
             }
-        )  # fmt: skip
+        )
         add(f"hold-{number}", held_s, delivered_s, hit_details([hit]), asdict(hold.traits))
     for number, (api, process, at_s, error) in enumerate(case.returned):
         details = {"effect": "sweep", "api": api, "error": error, "delivered_ns": int(ns(at_s))}

@@ -76,9 +76,12 @@ class Story:
         self.fault(at_s, until_s, is_operation=True)
         for change in changes:
             self._changes += requested(
-                change, seen(until_s, change.value), number=len(self._changes), at_s=at_s,
+                change,
+                seen(until_s, change.value),
+                number=len(self._changes),
+                at_s=at_s,
                 fault=self._faults[-1]["id"],
-            )  # fmt: skip
+            )
         return self
 
     def fault(
@@ -139,12 +142,19 @@ class Story:
         rows = self._rows.setdefault("send", [])
         rows.append(
             {
-                "process": 0, "op": len(rows), "type": kind, "topic": "orders",
-                "partition": partition, "offset": offset, "value": len(rows),
-                "invoke_ns": round(from_s * S), "complete_ns": round(to_s * S), "error": error,
+                "process": 0,
+                "op": len(rows),
+                "type": kind,
+                "topic": "orders",
+                "partition": partition,
+                "offset": offset,
+                "value": len(rows),
+                "invoke_ns": round(from_s * S),
+                "complete_ns": round(to_s * S),
+                "error": error,
                 "txn": None,
             }
-        )  # fmt: skip
+        )
         return self
 
     def watermark(self, at_s: float, offset: int, *, partition: int = 0) -> "Story":
@@ -152,30 +162,46 @@ class Story:
         at_ns = round(at_s * S)
         self._samples.append(
             {
-                "sample": "high-watermark", "asked_ns": at_ns, "answered_ns": at_ns,
-                "topic": "orders", "partition": partition, "offset": offset, "leader_epoch": 0,
+                "sample": "high-watermark",
+                "asked_ns": at_ns,
+                "answered_ns": at_ns,
+                "topic": "orders",
+                "partition": partition,
+                "offset": offset,
+                "leader_epoch": 0,
             }
-        )  # fmt: skip
+        )
         return self
 
     def event(self, at_s: float, f: str, detail: str | None = None) -> "Story":
         """Let a client note an event."""
         self._rows.setdefault("event", []).append(
             {
-                "process": 200, "op": None, "f": f, "topic": "orders", "partition": 0,
-                "offset": None, "time_ns": round(at_s * S), "detail": detail,
+                "process": 200,
+                "op": None,
+                "f": f,
+                "topic": "orders",
+                "partition": 0,
+                "offset": None,
+                "time_ns": round(at_s * S),
+                "detail": detail,
             }
-        )  # fmt: skip
+        )
         return self
 
     def transaction(self, from_s: float, to_s: float, *, committing: bool = True) -> "Story":
         """Let a client begin a transaction and end it."""
         self._rows.setdefault("txn", []).append(
             {
-                "process": 0, "txn": 0, "type": "ok", "invoke_ns": round(from_s * S),
-                "complete_ns": round(to_s * S), "committing": committing, "error": None,
+                "process": 0,
+                "txn": 0,
+                "type": "ok",
+                "invoke_ns": round(from_s * S),
+                "complete_ns": round(to_s * S),
+                "committing": committing,
+                "error": None,
             }
-        )  # fmt: skip
+        )
         return self
 
     def member(self, at_s: float, **hand: int) -> "Story":

@@ -94,29 +94,35 @@ class Given:
     )
     ends: dict[tuple[str, int], FinalReadRange] = field(
         default_factory=lambda: {
-            tp: FinalReadRange(topic=tp[0], partition=tp[1], low=0, high=RECORDS, reached=RECORDS,
-                    complete=True)
+            tp: FinalReadRange(
+                topic=tp[0], partition=tp[1], low=0, high=RECORDS, reached=RECORDS, complete=True
+            )
             for tp in PARTITIONS
         }
-    )  # fmt: skip
+    )
     rows: dict[tuple[str, int], int] = field(
         default_factory=lambda: {(name, process): 2 * RECORDS for name, process in ROWS.items()}
     )
     inventory: dict[str, dict[str, Any]] = field(
         default_factory=lambda: {
             f"process-{process}.arrows": {
-                "bytes": 1, "process": process, "clock": "here", "rows": {name: 2 * RECORDS},
+                "bytes": 1,
+                "process": process,
+                "clock": "here",
+                "rows": {name: 2 * RECORDS},
             }
             for name, process in ROWS.items()
         }
-    )  # fmt: skip
+    )
     counted: Counted = field(
         default_factory=lambda: Counted(
-            polls={(CONSUMER, tp): ReadCount(rows=RECORDS, first=0, last=RECORDS - 1)
-                   for tp in PARTITIONS},
+            polls={
+                (CONSUMER, tp): ReadCount(rows=RECORDS, first=0, last=RECORDS - 1)
+                for tp in PARTITIONS
+            },
             final={tp: ReadCount(rows=RECORDS, first=0, last=RECORDS - 1) for tp in PARTITIONS},
         )
-    )  # fmt: skip
+    )
     counts: Counts = field(
         default_factory=lambda: Counts(
             sends=2 * RECORDS, acked=2 * RECORDS, read=2 * RECORDS, final=2 * RECORDS

@@ -266,8 +266,14 @@ class FakeCluster:
         self.sizes[broker.node_id][_LOG] -= cut
         self.asked.add("cut_tail")
         seen = 0 if "cut_tail" in self.lies else cut
-        log = CutLog(topic=_LOG[0], partition=_LOG[1], recovery_point=0, end_before=7,
-                     end_after=0 if seen else 7, bytes_cut=seen)  # fmt: skip
+        log = CutLog(
+            topic=_LOG[0],
+            partition=_LOG[1],
+            recovery_point=0,
+            end_before=7,
+            end_after=0 if seen else 7,
+            bytes_cut=seen,
+        )
         return {"logs": [asdict(log)]}
 
     def _log_sizes(self, broker, *, log_dirs):

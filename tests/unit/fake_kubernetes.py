@@ -29,9 +29,10 @@ def pod(number, claim):
             "volumes": [{"persistentVolumeClaim": {"claimName": claim}}],
         },
         "status": {
-            "conditions": [{"type": "Ready", "status": "True"}], "containerStatuses": [running],
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "containerStatuses": [running],
         },
-    }  # fmt: skip
+    }
 
 
 class FakeApi:
@@ -97,11 +98,13 @@ class Cluster(KubernetesCluster):
         found = found_cluster(has_operator=has_operator)
         nodes = tuple(
             replace(
-                each, node=replace(each.node, log_dirs=(str(folder / str(n)),)),
-                claims=(claim.format(n),), container=SimpleNamespace(name="kafka"),
+                each,
+                node=replace(each.node, log_dirs=(str(folder / str(n)),)),
+                claims=(claim.format(n),),
+                container=SimpleNamespace(name="kafka"),
             )
             for n, each in enumerate(found.nodes)
-        )  # fmt: skip
+        )
         templates = [{"metadata": {"name": "data"}}] * (not has_operator)
         resource = {**found.resource, "spec": {"volumeClaimTemplates": templates}}
         self.api = FakeApi([pod(n, claim.format(n)) for n in EVERYWHERE], resource)
@@ -114,9 +117,11 @@ class Cluster(KubernetesCluster):
             for topic, replicas in listed.items()
         }
         self.admin = self._source = self._whole = self.operations = SimpleNamespace(
-            all_topic_names=lambda: set(listed), partitions=lambda: states, topics=lambda: [OWN],
+            all_topic_names=lambda: set(listed),
+            partitions=lambda: states,
+            topics=lambda: [OWN],
             topic_config=lambda _: {"min.insync.replicas": "2"},
-        )  # fmt: skip
+        )
         self.saved = []
         self.ledger = SimpleNamespace(
             changes=Changes(), save=lambda: self.saved.append([*self.ledger.changes.annotations])

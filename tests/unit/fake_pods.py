@@ -21,11 +21,15 @@ def found_cluster(*, has_operator=False, is_init=False, **properties):
     nodes = [
         PodNode(
             node=Node(node_id=n, service=f"main-{n}", container=f"main-{n}", port=None),
-            container=None, properties=shared | properties, claims=(f"data-{n}",), is_init=is_init,
-            cluster_id="id", version="kafka-clients-4.3.1.jar",
+            container=None,
+            properties=shared | properties,
+            claims=(f"data-{n}",),
+            is_init=is_init,
+            cluster_id="id",
+            version="kafka-clients-4.3.1.jar",
         )
         for n in range(3)
-    ]  # fmt: skip
+    ]
     resource = {"kind": "Kafka" if has_operator else "StatefulSet"}
     return FoundCluster(
         api=None, namespace="kafka", name="main", path="", resource=resource, nodes=tuple(nodes)

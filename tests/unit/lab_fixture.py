@@ -47,9 +47,14 @@ def fact(name: str, value: object) -> dict[str, Any]:
 def anomaly(name: str, offset: int, **detail: str) -> dict[str, Any]:
     """Return a row of the verifier's; value and offset are the same number."""
     return {
-        "anomaly": name, "topic": TOPIC, "partition": 0, "offset": offset, "value": offset,
-        "kind": None, "detail": detail,
-    }  # fmt: skip
+        "anomaly": name,
+        "topic": TOPIC,
+        "partition": 0,
+        "offset": offset,
+        "value": offset,
+        "kind": None,
+        "detail": detail,
+    }
 
 
 def lost(values: Iterable[int]) -> list[dict[str, Any]]:

@@ -13,9 +13,15 @@ from kafka_chaos.lab.finding import Finding
 from tests.unit import lab_fixture
 
 _CHECKERS = (
-    "lost-write", "duplicate", "nonmonotonic-send", "dirty-read", "inconsistent-offsets", "G1a",
-    "phantom", "replica-divergence",
-)  # fmt: skip
+    "lost-write",
+    "duplicate",
+    "nonmonotonic-send",
+    "dirty-read",
+    "inconsistent-offsets",
+    "G1a",
+    "phantom",
+    "replica-divergence",
+)
 
 
 class RecordedFolder:

@@ -296,21 +296,30 @@ def watch(folder: Path) -> None:
     ends = {1: [0, 200, 400, 600], 2: [0, 200, 400, 600], 3: [0, 200, 120, 600]}
     copies = [
         {
-            "sample": "replica", "topic": "orders", "partition": 0, "broker": broker,
-            "log_end": end, "high_watermark": min(end, 580), "asked_ns": ns(10 * n),
+            "sample": "replica",
+            "topic": "orders",
+            "partition": 0,
+            "broker": broker,
+            "log_end": end,
+            "high_watermark": min(end, 580),
+            "asked_ns": ns(10 * n),
             "answered_ns": ns(10 * n + 0.01),
         }
         for broker, of_broker in ends.items()
         for n, end in enumerate(of_broker)
-    ]  # fmt: skip
+    ]
     marks = [
         {
-            "sample": "high-watermark", "topic": "orders", "partition": partition,
-            "asked_ns": ns(at_s - 0.1), "answered_ns": ns(at_s), "offset": offset,
+            "sample": "high-watermark",
+            "topic": "orders",
+            "partition": partition,
+            "asked_ns": ns(at_s - 0.1),
+            "answered_ns": ns(at_s),
+            "offset": offset,
         }
         for at_s, *offsets in ((10, 100, 50), (20, 150, 50), (30, 150, 80))
         for partition, offset in enumerate(offsets)
-    ]  # fmt: skip
+    ]
     write_lines(folder / "samples.jsonl", [*clock, *copies, *marks])
     # Consumer 100 reads all of partition 0, and nothing of partition 1 after 25 s.
     polled = [(0, n, 5 + n / 10) for n in range(150)] + [(1, n, 8.0) for n in range(50)]
@@ -335,12 +344,15 @@ def watch(folder: Path) -> None:
         folder / "members.jsonl",
         [
             {
-                "event": "group", "time_ns": ns(at_s), "answered_ns": ns(at_s), "state": state,
+                "event": "group",
+                "time_ns": ns(at_s),
+                "answered_ns": ns(at_s),
+                "state": state,
                 "members": {f"member-{n}": has for n, has in enumerate(members)},
             }
             for at_s, state, members in states
         ],
-    )  # fmt: skip
+    )
     for node in (1, 2, 3):
         of_node = folder / "cluster" / f"broker-{node}"
         pause = f"[900ms][{ns(12.5 + node)}ns][gc          ] GC(0) Pause Young (Normal) 9M->3M(64M)"
@@ -375,18 +387,31 @@ def invalid(folder: Path) -> Path:
 def lost_on_disk() -> dict[str, Any]:
     """Return the logs on the disks of which broker 3 lost the tail, and broker 1 kept it."""
     log = {
-        "leo": 62391, "high_watermark": 62391, "log_start": 0, "recovery_point": 60000,
-        "batches": 900, "size_bytes": 1 << 20, "epochs": [[0, 0], [2, 31000]], "problem": None,
-    }  # fmt: skip
+        "leo": 62391,
+        "high_watermark": 62391,
+        "log_start": 0,
+        "recovery_point": 60000,
+        "batches": 900,
+        "size_bytes": 1 << 20,
+        "epochs": [[0, 0], [2, 31000]],
+        "problem": None,
+    }
     logs = {
         "1": {**log, "leo": 62403, "in_sync": False, "leader": False},
         "2": {**log, "in_sync": True, "leader": True},
         "3": {**log, "in_sync": True, "leader": False},
     }
     stretch = {
-        "topic": "orders", "partition": 0, "first": 62400, "last": 62402, "count": 3,
-        "held_by": "1", "lacking": "2,3", "cut_by": "3", "cut_to": "62391",
-    }  # fmt: skip
+        "topic": "orders",
+        "partition": 0,
+        "first": 62400,
+        "last": 62402,
+        "count": 3,
+        "held_by": "1",
+        "lacking": "2,3",
+        "cut_by": "3",
+        "cut_to": "62391",
+    }
     return {
         "compared": True,
         "brokers": {broker: {"orders-0": each} for broker, each in logs.items()},

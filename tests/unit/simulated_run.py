@@ -104,14 +104,22 @@ class Proxy:
             "session_timeout_ms": [10_000],
         }
         return {
-            "nodes": [1] * rule.is_active, "matched": len(rule.hits), "hits": rule.hits,
-            "hit_count": len(rule.hits), "pending": 0, "unanswered": 0, "blocked": rule.blocked,
+            "nodes": [1] * rule.is_active,
+            "matched": len(rule.hits),
+            "hits": rule.hits,
+            "hit_count": len(rule.hits),
+            "pending": 0,
+            "unanswered": 0,
+            "blocked": rule.blocked,
             "unreached": self._unreached(rule),
             "census": {
-                "apis": +self.apis, "writes": {}, "values": values, "members": members,
+                "apis": +self.apis,
+                "writes": {},
+                "values": values,
+                "members": members,
                 "disconnected": [each for each in members if each[1] in self.relay.disconnected],
             },
-        }  # fmt: skip
+        }
 
 
 class Client:
@@ -141,11 +149,17 @@ class SimulatedRun:
         self._read = [0] * PARTITIONS
         self.relay = self._proxy.relay = Relay(switches, lambda: self.now_s, self._proxy.request)
         self.app, self._stall_s, self.cases_ended_s = None, math.inf, math.inf
-        self.scenario = scenario_of({
-            "app": "./relay", "app_input": INPUT, "app_output": OUTPUT, "rate": 20,
-            "app_instances": switches.instances,
-            **({} if "faults" in settings else {"app_cases": ",".join(switches.cases)}), **settings,
-        })  # fmt: skip
+        self.scenario = scenario_of(
+            {
+                "app": "./relay",
+                "app_input": INPUT,
+                "app_output": OUTPUT,
+                "rate": 20,
+                "app_instances": switches.instances,
+                **({} if "faults" in settings else {"app_cases": ",".join(switches.cases)}),
+                **settings,
+            }
+        )
         self._replace_time(monkeypatch)
         self._replace_kafka(monkeypatch)
         self.context = self._context()
@@ -240,10 +254,14 @@ class SimulatedRun:
         admin = Mock(group_offsets=lambda *_, **__: dict(relay.committed), high_watermarks=ends)
         admin.addresses = dict
         around = Fake(
-            runtime_of=lambda *_: relay, endpoint=None, variables={}, used_services=lambda _: [],
+            runtime_of=lambda *_: relay,
+            endpoint=None,
+            variables={},
+            used_services=lambda _: [],
             own_servers=lambda _: [],
-            read_only_registry=None, start_followers=list,
-        )  # fmt: skip
+            read_only_registry=None,
+            start_followers=list,
+        )
         others = Fake(
             pending=lambda *_: (),
             unreplicated=lambda: Unreplicated(time_ns=0, topics=(), replaced=()),
@@ -269,11 +287,19 @@ class SimulatedRun:
         def leased(lease=None):
             name = lease and lease.fault_id
             return Fake(
-                spec=self.scenario.cluster, access=None, brokers=brokers, nodes=brokers,
-                lease=lease, leased=leased, fault_state=states[name], has_full_isr=lambda _: True,
-                entrance=self._proxy, open_entrance=lambda: self._proxy,
-                partition_count=lambda _: PARTITIONS, bootstrap="",
-            )  # fmt: skip
+                spec=self.scenario.cluster,
+                access=None,
+                brokers=brokers,
+                nodes=brokers,
+                lease=lease,
+                leased=leased,
+                fault_state=states[name],
+                has_full_isr=lambda _: True,
+                entrance=self._proxy,
+                open_entrance=lambda: self._proxy,
+                partition_count=lambda _: PARTITIONS,
+                bootstrap="",
+            )
 
         def start_clients(specs):
             self.clients += [Client(spec, self._path) for spec in specs]
@@ -289,11 +315,25 @@ class SimulatedRun:
             return nullcontext()
 
         return Fake(
-            cluster=leased(), run_dir=Fake(path=self._path), run_id="0" * 16, seed=1, topics=(),
-            stop=threading.Event(), phase=phase, start_clock=list, report_counts=list,
+            cluster=leased(),
+            run_dir=Fake(path=self._path),
+            run_id="0" * 16,
+            seed=1,
+            topics=(),
+            stop=threading.Event(),
+            phase=phase,
+            start_clock=list,
+            report_counts=list,
             progress=Fake(say=lambda line: self.console.append(f"{self.now_s - 1000:.0f} {line}")),
-            note=self.reasons.extend, note_failures=bool, reasons=self.reasons, ended_early=False,
-            deadline_s=math.inf, start_clients=start_clients, resume_client=resume_client,
-            stop_clients=lambda *_, **__: None, await_working=lambda: True, after_load=[],
+            note=self.reasons.extend,
+            note_failures=bool,
+            reasons=self.reasons,
+            ended_early=False,
+            deadline_s=math.inf,
+            start_clients=start_clients,
+            resume_client=resume_client,
+            stop_clients=lambda *_, **__: None,
+            await_working=lambda: True,
+            after_load=[],
             at_end=[],
-        )  # fmt: skip
+        )

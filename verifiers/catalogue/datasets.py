@@ -46,9 +46,15 @@ def read_violations(folder: Path, anomaly: str, kind: str) -> Iterator[Violation
         places = zip(*(batch[name].to_pylist() for name in _PLACE_COLUMNS), strict=True)
         for row, (topic, partition, offset, value, process, time_ns) in enumerate(places):
             yield ViolationExample(
-                topic=topic, partition=partition, offset=offset, value=value, process=process,
-                time_ns=time_ns, kind=kind or None, detail=_Detail(details, row),
-            )  # fmt: skip
+                topic=topic,
+                partition=partition,
+                offset=offset,
+                value=value,
+                process=process,
+                time_ns=time_ns,
+                kind=kind or None,
+                detail=_Detail(details, row),
+            )
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,9 +15,14 @@ from verifiers.catalogue.signs import (
 )
 
 _LOST_BY_TRUNCATION = (
-    "lost-write(explained)", "lost-write(divergent)", "lost-write(partly-destroyed)",
-    "dirty-read", "inconsistent-offsets", "hw-regression", "nonmonotonic-send(lost)",
-)  # fmt: skip
+    "lost-write(explained)",
+    "lost-write(divergent)",
+    "lost-write(partly-destroyed)",
+    "dirty-read",
+    "inconsistent-offsets",
+    "hw-regression",
+    "nonmonotonic-send(lost)",
+)
 _STAYS_DIVERGED = "Replicas stay diverged, and the logs do not show from which offset."
 
 FIXED_DEFECTS = (

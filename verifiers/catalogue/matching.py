@@ -40,11 +40,15 @@ def with_defects(report: Report, events: RunEvents) -> Report:
             defects, is_conclusive = _explaining(evidence, name, kind)
             (known if is_conclusive else possible).extend(
                 DefectMatch(
-                    id=defect.id, title=defect.title, link=defect.link, advice=defect.advice,
-                    anomaly=name, kind=kind,
+                    id=defect.id,
+                    title=defect.title,
+                    link=defect.link,
+                    advice=defect.advice,
+                    anomaly=name,
+                    kind=kind,
                 )
                 for defect in defects
-            )  # fmt: skip
+            )
     return replace(report, known_defects=tuple(known), possible_defects=tuple(possible))
 
 

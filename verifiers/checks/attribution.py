@@ -25,9 +25,12 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 _NEEDS_SCHEMA = struct(
-    of_run=INT, of_anomaly=TEXT, of_kind=TEXT, prefix=TEXT,
+    of_run=INT,
+    of_anomaly=TEXT,
+    of_kind=TEXT,
+    prefix=TEXT,
     needs=MapType(TEXT, struct(rank=INT, within_ns=LONG, is_lasting=BOOL)),
-)  # fmt: skip
+)
 """By run, anomaly and kind: the causes that permit it, with the position of their rule."""
 _JUMPS = ("poll-skip", "nonmonotonic-poll")
 

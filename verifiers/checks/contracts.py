@@ -123,9 +123,12 @@ def markdown_page() -> str:
 
 def _exceptions() -> Iterator[str]:
     tables = {
-        "end": reach.WITHOUT_END, "place": reach.WITHOUT_PLACE, "kind": reach.WITHOUT_KIND,
-        "effect": reach.WITHOUT_EFFECT, "role": reach.WITHOUT_ROLE,
-    }  # fmt: skip
+        "end": reach.WITHOUT_END,
+        "place": reach.WITHOUT_PLACE,
+        "kind": reach.WITHOUT_KIND,
+        "effect": reach.WITHOUT_EFFECT,
+        "role": reach.WITHOUT_ROLE,
+    }
     for lack, table in tables.items():
         for excuses, why in table.items():
             names = (

@@ -13,10 +13,24 @@ from verifiers.oracle.causes import Effect
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 TURNS_SCHEMA = struct(
-    process=INT, topic=TEXT, partition=INT, op=LONG, offset=LONG, value=LONG, time_ns=LONG,
-    prev_op=LONG, prev_offset=LONG, prev_value=LONG, prev_ns=LONG, mode=TEXT, internal=BOOL,
-    due=LONG, skipped=LONG, kind=TEXT, is_kept=BOOL,
-)  # fmt: skip
+    process=INT,
+    topic=TEXT,
+    partition=INT,
+    op=LONG,
+    offset=LONG,
+    value=LONG,
+    time_ns=LONG,
+    prev_op=LONG,
+    prev_offset=LONG,
+    prev_value=LONG,
+    prev_ns=LONG,
+    mode=TEXT,
+    internal=BOOL,
+    due=LONG,
+    skipped=LONG,
+    kind=TEXT,
+    is_kept=BOOL,
+)
 """The schema of `poll_jumps`."""
 JUMPS_SCHEMA = struct(TURNS_SCHEMA, reset_to=LONG)
 

@@ -92,8 +92,13 @@ def _enough_polled(described: FileSummary) -> RuleResult:
 
 
 def _values_unique(found: HistoryResults) -> RuleResult:
-    reasons = [
-        f"Values were sent more than once to one key ({found.repeated:,} of them): the anomalies "
-        "are only defined for values that are unique within their key."
-    ] if found.repeated else []  # fmt: skip
+    reasons = (
+        [
+            f"Values were sent more than once to one key ({found.repeated:,} "
+            "of them): the anomalies "
+            "are only defined for values that are unique within their key."
+        ]
+        if found.repeated
+        else []
+    )
     return rule_result(reasons, sent_more_than_once=found.repeated)

@@ -65,9 +65,16 @@ _VALUES = struct(
     facts=_FACTS,
 )
 _READS = struct(
-    process=INT, txn=LONG, sent_by=INT, sent_in=LONG, topic=TEXT, partition=INT, offset=LONG,
-    value=LONG, time_ns=LONG,
-)  # fmt: skip
+    process=INT,
+    txn=LONG,
+    sent_by=INT,
+    sent_in=LONG,
+    topic=TEXT,
+    partition=INT,
+    offset=LONG,
+    value=LONG,
+    time_ns=LONG,
+)
 
 
 def frames_of(

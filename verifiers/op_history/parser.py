@@ -38,14 +38,34 @@ Row = tuple[Any, ...]
 """A tuple in the order of OP_COLUMNS or VALUE_GROUP_COLUMNS."""
 
 OP_COLUMNS = (
-    "row", "line", "op", "invoked", "process", "type", "f", "invoke_ns", "complete_ns",
-    "keys", "rebalanced", "error",
-)  # fmt: skip
+    "row",
+    "line",
+    "op",
+    "invoked",
+    "process",
+    "type",
+    "f",
+    "invoke_ns",
+    "complete_ns",
+    "keys",
+    "rebalanced",
+    "error",
+)
 
 VALUE_GROUP_COLUMNS = (
-    "row", "op", "invoked", "process", "type", "f", "mop", "position", "kind", "key", "offset",
+    "row",
+    "op",
+    "invoked",
+    "process",
+    "type",
+    "f",
+    "mop",
+    "position",
+    "kind",
+    "key",
+    "offset",
     "value",
-)  # fmt: skip
+)
 """Consecutive values of one micro-op and key.
 
 `offset` and `value` are sequences, and `position` is that of the first value.

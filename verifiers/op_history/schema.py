@@ -46,9 +46,18 @@ FILE
 """
 
 NAMED_ANOMALY_SCHEMA = declared(
-    "key", "value", "op", "kind",
-    anomaly=TEXT, run=INT, key=TEXT, value=LONG, op=LONG, kind=TEXT, detail=TEXT,
-)  # fmt: skip
+    "key",
+    "value",
+    "op",
+    "kind",
+    anomaly=TEXT,
+    run=INT,
+    key=TEXT,
+    value=LONG,
+    op=LONG,
+    kind=TEXT,
+    detail=TEXT,
+)
 """One row per violation.
 
 `key` and `value` identify the record and `op` the completion that shows the violation; each may be

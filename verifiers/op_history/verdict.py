@@ -21,10 +21,16 @@ from verifiers.oracle.table import rule
 from verifiers.verdict.adequacy.rule import RuleResult, reasons_of
 
 _ALWAYS = dict.fromkeys(
-    ("int-send-skip", "G0", "G0-process", "G0-realtime", "PL-1-cycle-exists",
-     "strong-PL-1-cycle-exists"),
+    (
+        "int-send-skip",
+        "G0",
+        "G0-process",
+        "G0-realtime",
+        "PL-1-cycle-exists",
+        "strong-PL-1-cycle-exists",
+    ),
     "Kafka's transactions do not isolate their writes from each other",
-)  # fmt: skip
+)
 _SUBSCRIBED = dict.fromkeys(
     ("poll-skip", "nonmonotonic-poll"), "under --subscribe a rebalance may move a consumer"
 )

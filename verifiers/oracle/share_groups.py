@@ -55,7 +55,12 @@ SHARE_GROUPS = (
             source="KIP-932: at-least-once delivery",
         ),
         kinds=(
-            "lost", "attempts-lost", "maybe-archived", "unfinished", "stuck", "abandoned",
+            "lost",
+            "attempts-lost",
+            "maybe-archived",
+            "unfinished",
+            "stuck",
+            "abandoned",
             "skipped",
         ),
     ),
@@ -117,4 +122,4 @@ SHARE_GROUPS = (
         ),
         kinds=("out-of-range", "forgotten", "inexact", "repeated"),
     ),
-)  # fmt: skip
+)

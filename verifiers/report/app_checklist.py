@@ -278,28 +278,34 @@ def _advice_for(
     calm = {cause["anomaly"] for cause in _forbidden(record) if cause.get("is_calm")}
     app = record.app.of_stage(causes[0].get("stage"))
     seen = Symptom(
-        anomaly="", spec=app.spec, profile=app.profile,
+        anomaly="",
+        spec=app.spec,
+        profile=app.profile,
         reads_from_start=record.report.app.get("reads_from_start", False),
         follows_transactions=any(
             record.app.of_stage(stage.name).profile.transactional_ids
             for stage in record.app.spec.stages
             if set(stage.outputs) & set(app.spec.upstream)
         ),
-    )  # fmt: skip
+    )
     advice, hangs = [], _hangs_since(record, case)[: 1 if case else None]
     for (anomaly, stop), own in by_key(causes, lambda c: (c["anomaly"], c.get("own_stop"))).items():
         largest = max(
             own, key=lambda c: (not c.get("is_overwritten"), c["kind"] in WRONG_SUMS, c["count"])
         )
         symptom = replace(
-            seen, anomaly=anomaly, own_stop=stop or "", kind=_kind_of(largest, own),
+            seen,
+            anomaly=anomaly,
+            own_stop=stop or "",
+            kind=_kind_of(largest, own),
             is_reset=largest.get("is_reset", False),
-            is_partial=largest.get("is_partial", False), is_calm=anomaly in calm,
+            is_partial=largest.get("is_partial", False),
+            is_calm=anomaly in calm,
             is_overwritten=all(cause.get("is_overwritten") for cause in own),
             has_hung=any(cause["anomaly"] == "app-stuck" for cause in causes),
             is_uncommitted=all(hang.is_uncommitted for hang in hangs) and bool(hangs),
             has_left=all(hang.left for hang in hangs) and bool(hangs),
-        )  # fmt: skip
+        )
         advice.append(tuple(advice_lines(symptom, of_case)))
     return tuple(line for lines in dict.fromkeys(advice) for line in lines)
 

@@ -52,9 +52,11 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     widths = [text_width(f"{label(result)} failed") for _, _, result in failed]
     rows = tiers([(x0 - w, x1 + w) for (x0, x1, _), w in zip(failed, widths, strict=True)])
     lane = Drawing(
-        name="cases", note=f"{len(failed)} of {len(spans)} failed",
-        height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)), described="the cases in turn",
-    )  # fmt: skip
+        name="cases",
+        note=f"{len(failed)} of {len(spans)} failed",
+        height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)),
+        described="the cases in turn",
+    )
     for x0, x1, result in spans:
         title = " ".join([f"{label(result)}: {result['state']}.", detail(record, result)])
         kind = "extent forbidden" if result["state"] == "failed" else "phase p1"
@@ -66,9 +68,14 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
         y = 20 + _ROW * row
         lane.stretched.append(path("extent forbidden", [box(x0, x1, y + 4, 4)]))
         name = Label(
-            text=f"{label(result)} failed", x0=x0, x1=x1, y=y + 10, limit=RIGHT - 2, inside=False,
+            text=f"{label(result)} failed",
+            x0=x0,
+            x1=x1,
+            y=y + 10,
+            limit=RIGHT - 2,
+            inside=False,
             before=True,
-        )  # fmt: skip
+        )
         lane.placed.append(name.markup(keep_hidden=True))
     return lane
 
@@ -76,9 +83,11 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
 def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     wrong_at_ns = record.report.app.get("result", {}).get("wrong_at_ns", ())
     lane = Drawing(
-        name="comparisons", note="red: new wrong rows", height=28,
+        name="comparisons",
+        note="red: new wrong rows",
+        height=28,
         described="when the results were compared, with the input paused",
-    )  # fmt: skip
+    )
     for number, each in enumerate(app.comparisons):
         to_s, is_wrong = record.at_s(each.time_ns) or 0.0, each.time_ns in wrong_at_ns
         x1 = axis.x(to_s)

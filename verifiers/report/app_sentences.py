@@ -197,12 +197,15 @@ def _expiries(record: RunRecord) -> list[str]:
     """Return what the program did when its inputs had expired, which no verdict shows."""
     return [
         f"{units.counted(count, 'input')} expired while the program was down. It "
-        + ("refused to continue until the run moved its offsets." if refused else
-           "skipped them without stopping.")
+        + (
+            "refused to continue until the run moved its offsets."
+            if refused
+            else "skipped them without stopping."
+        )
         for fault in record.faults
         if (count := fault.seen("inject").get("details", {}).get(EXPIRED))
         if (refused := fault.seen("heal").get("details", {}).get("refused")) is not None
-    ]  # fmt: skip
+    ]
 
 
 def _output_rule(record: RunRecord) -> list[str]:

@@ -82,9 +82,12 @@ def _example(record: RunRecord, example: ViolationExample) -> str:
     place = "" if example.topic is None else f"{example.topic}-{example.partition}"
     offset = "" if example.offset is None else f"offset {example.offset:,}"
     parts = (
-        place, offset, example.kind, sentences.circumstances(record, example),
+        place,
+        offset,
+        example.kind,
+        sentences.circumstances(record, example),
         sentences.facts(record, example),
-    )  # fmt: skip
+    )
     return escape(without_secrets(" · ".join(filter(None, parts))), _LONGEST)
 
 

@@ -60,9 +60,12 @@ def _cleaned(run_dir: Path, broker_origin_ns: int) -> Iterator[CleanupSample]:
                     at_ms := logged_ms(previous, utc_offset_ms)
                 ):
                     yield CleanupSample(
-                        kind="cleaned", partition=(match[1], int(match[2])), broker=broker,
-                        at_s=at_ms / 1e3 - broker_origin_ns / 1e9, offset=int(match[3]),
-                    )  # fmt: skip
+                        kind="cleaned",
+                        partition=(match[1], int(match[2])),
+                        broker=broker,
+                        at_s=at_ms / 1e3 - broker_origin_ns / 1e9,
+                        offset=int(match[3]),
+                    )
                 previous = line
 
 

@@ -272,15 +272,20 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
     history = trace(record, anomaly.examples[0]) if is_traced else []
     defects = {each.id: each for each in record.report.known_defects if each.anomaly == name}
     return {
-        "name": name, "anomaly": anomaly, "summary": summary, "first": first, "rest": rest,
+        "name": name,
+        "anomaly": anomaly,
+        "summary": summary,
+        "first": first,
+        "rest": rest,
         "rows": app_checklist.example_rows(record, anomaly) if name == RESULT else [],
         "anchor": interval_lanes.card_anchor(record, name, anomaly),
         "defects": list(defects.values()) if anomaly.forbidden else [],
         "possible": [each for each in record.report.possible_defects if each.anomaly == name],
         "upgrades": sentences.client_upgrades(record, name),
         "unmatched": sentences.unmatched_kinds(record, name),
-        "history": history[:MAX_ROWS], "omitted": len(history[MAX_ROWS:]),
-    }  # fmt: skip
+        "history": history[:MAX_ROWS],
+        "omitted": len(history[MAX_ROWS:]),
+    }
 
 
 def _configuration(effective: Mapping[str, Mapping[str, str]]) -> list[tuple[str, list[str]]]:

@@ -27,9 +27,16 @@ OPTIONAL_COLUMNS = frozenset({"txn"})
 """Columns of `send`, `poll` and `final` that older folders lack; they count as null there."""
 
 ABORTED_READS_SCHEMA = struct(
-    topic=TEXT, partition=INT, offset=LONG, value=LONG, process=INT, time_ns=LONG, sent_by=INT,
-    txn=LONG, complete_ns=LONG,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    offset=LONG,
+    value=LONG,
+    process=INT,
+    time_ns=LONG,
+    sent_by=INT,
+    txn=LONG,
+    complete_ns=LONG,
+)
 """Records of aborted transactions that read_uncommitted consumers received."""
 
 ENDS_SCHEMA = declared(topic=TEXT, partition=INT, low=LONG, reached=LONG, complete=BOOL)
@@ -47,14 +54,37 @@ refines the anomaly for the oracle. `detail` holds further facts for the reader.
 _KEYS = ArrayType(TEXT, containsNull=False)
 
 OPS_SCHEMA = declared(
-    "invoke_ns", "complete_ns", "keys", "rebalanced", "error",
-    run=INT, op=LONG, invoked=LONG, process=LONG, type=TEXT, f=TEXT, invoke_ns=LONG,
-    complete_ns=LONG, keys=_KEYS, rebalanced=_KEYS, error=TEXT,
-)  # fmt: skip
+    "invoke_ns",
+    "complete_ns",
+    "keys",
+    "rebalanced",
+    "error",
+    run=INT,
+    op=LONG,
+    invoked=LONG,
+    process=LONG,
+    type=TEXT,
+    f=TEXT,
+    invoke_ns=LONG,
+    complete_ns=LONG,
+    keys=_KEYS,
+    rebalanced=_KEYS,
+    error=TEXT,
+)
 
 MOPS_SCHEMA = declared(
     "offset",
-    run=INT, op=LONG, process=LONG, type=TEXT, f=TEXT, mop=INT, position=INT, kind=TEXT, key=TEXT,
-    offset=LONG, value=LONG, invoked=LONG,
-)  # fmt: skip
+    run=INT,
+    op=LONG,
+    process=LONG,
+    type=TEXT,
+    f=TEXT,
+    mop=INT,
+    position=INT,
+    kind=TEXT,
+    key=TEXT,
+    offset=LONG,
+    value=LONG,
+    invoked=LONG,
+)
 """The frames `ops` and `mops` of op histories."""

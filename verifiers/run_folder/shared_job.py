@@ -24,9 +24,15 @@ MEMBER = "member"
 
 _SEPARATOR = "/"
 _PROCESS_FACTS = (
-    "producer", "other_producer", "sent_by", "reader", "last_reader", "given_to", "after_process",
+    "producer",
+    "other_producer",
+    "sent_by",
+    "reader",
+    "last_reader",
+    "given_to",
+    "after_process",
     "committed_by",
-)  # fmt: skip
+)
 _NAMED_FACTS = ("group", "segment")
 """The detail keys that hold a process number, and those that hold a prefixed name."""
 

@@ -20,9 +20,14 @@ def violation_at(
 ) -> AnomalyRow:
     topic, partition = tp
     return AnomalyRow(
-        anomaly=anomaly, topic=topic, partition=partition, offset=offset, value=value,
-        process=process, **more,
-    )  # fmt: skip
+        anomaly=anomaly,
+        topic=topic,
+        partition=partition,
+        offset=offset,
+        value=value,
+        process=process,
+        **more,
+    )
 
 
 def violation_of(anomaly: str, record: Record, **more: Any) -> AnomalyRow:  # noqa: ANN401  (as above)

@@ -26,16 +26,24 @@ def new_record(
     tp = contents.some_partition if at is None else at.topic_partition
     offset = contents.free_offset(tp) + sequence if at is None else at.offset
     record = Record(
-        topic=tp[0], partition=tp[1], offset=offset, value=value_of(contents.new_process, sequence),
-        process=contents.new_process, op=sequence, txn=txn,
-    )  # fmt: skip
+        topic=tp[0],
+        partition=tp[1],
+        offset=offset,
+        value=value_of(contents.new_process, sequence),
+        process=contents.new_process,
+        op=sequence,
+        txn=txn,
+    )
     if sent:
         has_offset = sent == "ok" or txn is not None
         copy.add(
-            "send", **{**asdict(record), "offset": offset if has_offset else None}, type=sent,
-            invoke_ns=contents.after_ns, complete_ns=contents.after_ns,
+            "send",
+            **{**asdict(record), "offset": offset if has_offset else None},
+            type=sent,
+            invoke_ns=contents.after_ns,
+            complete_ns=contents.after_ns,
             error=None if sent == "ok" else "injected",
-        )  # fmt: skip
+        )
     return record
 
 
@@ -47,9 +55,14 @@ def new_producer_ends_transaction(copy: RunCopy, kind: str, *, number: int = 0) 
     copy.contents.require_transactions()
     now_ns = copy.contents.after_ns + number
     copy.add(
-        "txn", process=copy.contents.new_process, txn=number, type=kind, invoke_ns=now_ns,
-        complete_ns=now_ns, committing=kind != "fail",
-    )  # fmt: skip
+        "txn",
+        process=copy.contents.new_process,
+        txn=number,
+        type=kind,
+        invoke_ns=now_ns,
+        complete_ns=now_ns,
+        committing=kind != "fail",
+    )
     return number
 
 
@@ -68,7 +81,12 @@ def new_consumer_polls(copy: RunCopy, record: Record, **more: Any) -> int:  # no
 
 def _read(copy: RunCopy, dataset: str, record: Record, **more: Any) -> None:  # noqa: ANN401  (cells)
     row = {
-        "op": 1 << 30, "position": 0, "topic": record.topic, "partition": record.partition,
-        "offset": record.offset, "value": record.value, "time_ns": copy.contents.after_ns,
-    }  # fmt: skip
+        "op": 1 << 30,
+        "position": 0,
+        "topic": record.topic,
+        "partition": record.partition,
+        "offset": record.offset,
+        "value": record.value,
+        "time_ns": copy.contents.after_ns,
+    }
     copy.add(dataset, **(row | more))

@@ -176,8 +176,13 @@ class RunContents:
     @cached_property
     def after_ns(self) -> int:
         """A time after everything that was recorded."""
-        columns = {"send": "complete_ns", "poll": "time_ns", "final": "time_ns",
-                   "event": "time_ns", "txn": "complete_ns"}  # fmt: skip
+        columns = {
+            "send": "complete_ns",
+            "poll": "time_ns",
+            "final": "time_ns",
+            "event": "time_ns",
+            "txn": "complete_ns",
+        }
         times = [self._highest(dataset, name) for dataset, name in columns.items()]
         samples = [sample.answered_ns for sample in SAMPLES.read(self.path)]
         phases = [phase.to_ns or 0 for phase in self.run.info.phases]

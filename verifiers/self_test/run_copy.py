@@ -29,10 +29,17 @@ _R = TypeVar("_R")
 
 _OUTPUT = frozenset(
     {
-        "anomalies", "replicas", "lanes.json", "verdict.json", "report.html", "junit.xml",
-        "summary.md", "spells.jsonl", "claim.json",
+        "anomalies",
+        "replicas",
+        "lanes.json",
+        "verdict.json",
+        "report.html",
+        "junit.xml",
+        "summary.md",
+        "spells.jsonl",
+        "claim.json",
     }
-)  # fmt: skip
+)
 """The output of verification, which a copy starts without."""
 
 

@@ -113,8 +113,11 @@ class _HadoopHandler(pafs.FileSystemHandler):  # type: ignore[misc]  # its base 
             remove, replace = True, True
             self._call(
                 self._opened.copyFromLocalFile,
-                remove, replace, self._local(Path(draft)), self._path(path),
-            )  # fmt: skip
+                remove,
+                replace,
+                self._local(Path(draft)),
+                self._path(path),
+            )
 
         return pa.PythonFile(_UploadOnClose(draft, store), mode="w")
 

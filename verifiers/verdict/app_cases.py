@@ -73,6 +73,10 @@ def _result(
     elif any(cause["fault_id"] in case.faults for cause in undecided):
         state, reason = "not reached", reason or "it is not known what became of some inputs"
     return {
-        "name": case.name, "what": case.what, "state": state, "reason": reason,
-        "faults": case.faults, "violations": dict(violations),
-    }  # fmt: skip
+        "name": case.name,
+        "what": case.what,
+        "state": state,
+        "reason": reason,
+        "faults": case.faults,
+        "violations": dict(violations),
+    }

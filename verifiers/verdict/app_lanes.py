@@ -47,11 +47,13 @@ def with_lanes(report: Report, lanes: Mapping[int, Report]) -> Report:
         for cell in each.error_table
     }
     return replace(
-        report, error_table=tuple(cells[key] for key in sorted(cells)),
+        report,
+        error_table=tuple(cells[key] for key in sorted(cells)),
         app={**report.app, "cases": cases, "lanes": totals},
-        verdict=verdict_of(report.anomalies, reasons), reason_details=tuple(reasons),
+        verdict=verdict_of(report.anomalies, reasons),
+        reason_details=tuple(reasons),
         reasons=tuple(reason.text for reason in reasons),
-    )  # fmt: skip
+    )
 
 
 def _result(case: CaseResult, lanes: Mapping[int, Report]) -> CaseResult:

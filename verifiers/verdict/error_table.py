@@ -42,11 +42,15 @@ def error_table(events: RunEvents, findings: Mapping[str, AnomalyFinding]) -> tu
         outcomes.setdefault(_key(hit.details), []).append(outcome)
     return tuple(
         ErrorCell(
-            api=api, error=error, is_performed=is_performed, kind=kind, count=len(own),
+            api=api,
+            error=error,
+            is_performed=is_performed,
+            kind=kind,
+            count=len(own),
             outcome=min(own, key=ERROR_OUTCOMES.index, default="not reached"),
         )
         for (api, error, is_performed, kind), own in sorted(outcomes.items())
-    )  # fmt: skip
+    )
 
 
 def _key(cell: Mapping[str, Any]) -> tuple[str, str, bool, str]:

@@ -335,9 +335,11 @@ def _follow_dump(dump: Dump, recorder: OutputRecorder, control: Control) -> None
         pause_s = max(_DUMP_EVERY_S, _DUMP_PAUSES * (time.monotonic() - begin_s))
         # The harness replaces a client that stops reporting.
         occurs(
-            lambda: control.report(recorder), timeout_s=pause_s, stop=control.stop,
+            lambda: control.report(recorder),
+            timeout_s=pause_s,
+            stop=control.stop,
             what="the next dump",
-        )  # fmt: skip
+        )
 
 
 def _read_dump(dump: Dump, control: Control) -> str:

@@ -69,9 +69,12 @@ def _open(kind: str, config: Mapping[str, Any]) -> Pipe:
         _LOG.warning("the %s could not be opened, and is opened again: %s", kind, error)
 
     return Retrying(
-        retry=retry_if_exception(_may_be_by_fault), wait=wait_fixed(_REOPEN_PAUSE_S),
-        stop=stop_after_delay(_REOPEN_S), before_sleep=log, reraise=True,
-    )(Pipe, kind, config, within=next(iter(_SHARED), None))  # fmt: skip
+        retry=retry_if_exception(_may_be_by_fault),
+        wait=wait_fixed(_REOPEN_PAUSE_S),
+        stop=stop_after_delay(_REOPEN_S),
+        before_sleep=log,
+        reraise=True,
+    )(Pipe, kind, config, within=next(iter(_SHARED), None))
 
 
 class Producer:
@@ -184,9 +187,12 @@ class Producer:
         self._bytes -= len(sent.value() or b"")
         error = error_of(response["error"]) if "error" in response else None
         message = Message(
-            sent.topic(), response.get("partition", sent.partition()),
-            offset=response.get("offset"), value=sent.value(), error=error,
-        )  # fmt: skip
+            sent.topic(),
+            response.get("partition", sent.partition()),
+            offset=response.get("offset"),
+            value=sent.value(),
+            error=error,
+        )
         if on_delivery is not None:
             on_delivery(error, message)
         if error is not None and error.fatal() and not self._has_fatal_error:

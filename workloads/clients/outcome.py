@@ -94,9 +94,12 @@ of the first batch, although later ones may be in flight.
 """
 
 _OF_PRODUCE_ONLY = (
-    "NOT_ENOUGH_REPLICAS", "MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "INVALID_TIMESTAMP",
+    "NOT_ENOUGH_REPLICAS",
+    "MSG_SIZE_TOO_LARGE",
+    "RECORD_LIST_TOO_LARGE",
+    "INVALID_TIMESTAMP",
     "INVALID_RECORD",
-)  # fmt: skip
+)
 """The definite errors for those libraries. Any other may come from a later metadata request."""
 
 

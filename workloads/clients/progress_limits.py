@@ -6,10 +6,16 @@ from workloads.clients.control import library_name
 from workloads.clients.group_config import SESSION_MS
 
 _RECOVERY_SETTINGS = (
-    "socket.connection.setup.timeout.ms", "reconnect.backoff.max.ms", "retry.backoff.ms",
-    "retry.backoff.max.ms", "topic.metadata.refresh.interval.ms", "fetch.wait.max.ms",
-    "fetch.error.backoff.ms", "auto.commit.interval.ms", "linger.ms",
-)  # fmt: skip
+    "socket.connection.setup.timeout.ms",
+    "reconnect.backoff.max.ms",
+    "retry.backoff.ms",
+    "retry.backoff.max.ms",
+    "topic.metadata.refresh.interval.ms",
+    "fetch.wait.max.ms",
+    "fetch.error.backoff.ms",
+    "auto.commit.interval.ms",
+    "linger.ms",
+)
 _FOREIGN_REQUEST_S = 40.0
 """Other libraries ignore socket.timeout.ms. This is their longest default, that of aiokafka."""
 _DELIVERY = "delivery.timeout.ms"

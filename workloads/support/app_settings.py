@@ -258,11 +258,12 @@ class AppSettings(Load):
             "app_stage",
         )
         pairs: dict[str, Callable[[str, str], str]] = {
-            "app_header": stored_header, "app_topic_header": stored_header,
+            "app_header": stored_header,
+            "app_topic_header": stored_header,
             "app_topic_key": lambda _, text: str(text),
             "app_topic_record": lambda _, text: stored_record(text, is_line=False),
             "app_topic_schema": lambda _, path: os.path.abspath(path),
-        }  # fmt: skip
+        }
         return {
             **{name: hide_passwords(text) for name in commands if (text := getattr(self, name))},
             **{name: ",".join(_names(getattr(self, name))) or None for name in lists},
@@ -283,9 +284,11 @@ class AppSettings(Load):
             return ()
         others = {FEED: self.app_feed, DUMP: self.app_dump, ENDPOINT: self.app_endpoint}
         return parse_stages(
-            str(self.stages), instances=self.app_instances, guarantee=self.guarantee,
+            str(self.stages),
+            instances=self.app_instances,
+            guarantee=self.guarantee,
             others=[name for name, text in others.items() if (text or "").strip()],
-        )  # fmt: skip
+        )
 
     @property
     def _sources(self) -> tuple[str, ...]:
@@ -513,9 +516,10 @@ class AppSettings(Load):
                 f"A run has at most {_MAX_INPUTS} inputs and {UNUSED_PRODUCER} producers."
             )
         of_keys = {
-            "--app-key": self.app_key != DEFAULT_KEY, "--app-key-schema": self.app_key_schema,
+            "--app-key": self.app_key != DEFAULT_KEY,
+            "--app-key-schema": self.app_key_schema,
             "--app-partitioner": self.app_partitioner,
-        }  # fmt: skip
+        }
         for flag in (flag for flag, is_given in of_keys.items() if is_given and self.app_feed):
             raise UsageError(f"The inputs of --app-feed have no key: leave out {flag}.")
         if self.app_feed and not self.feed_url and (first.headers or self.app_schema):

@@ -82,11 +82,17 @@ class MixedProducers(Load):
         clients = [*plain.clients(contract)]
         if count:
             transactional = Transactional(
-                topic=self.topic, partitions=self.partitions, producers=count, transformers=0,
-                rate_per_s=count * each_rate, record_size_bytes=self.record_size_bytes,
-                compression=self.compression, producer_config=self.producer_config,
-                think_s=_THINK_S, abort_share=_ABORT_SHARE,
-            )  # fmt: skip
+                topic=self.topic,
+                partitions=self.partitions,
+                producers=count,
+                transformers=0,
+                rate_per_s=count * each_rate,
+                record_size_bytes=self.record_size_bytes,
+                compression=self.compression,
+                producer_config=self.producer_config,
+                think_s=_THINK_S,
+                abort_share=_ABORT_SHARE,
+            )
             clients += [
                 replace(client, process=self.producers + client.process)
                 for client in transactional.clients(contract)

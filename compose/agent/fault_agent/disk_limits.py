@@ -91,9 +91,13 @@ def disk_speed(container_pid: int, writes: int, write_bytes: int, timeout_ms: in
         # own cgroup namespace. The host's contains both the agent's cgroup and the node's.
         enter = ["nsenter", f"--cgroup={PROC}/1/ns/cgroup"] if group.is_v2 else []
         writer = subprocess.Popen(
-            [*enter, "/bin/sh", "-c", _TIMED_WRITES, *arguments], pass_fds=[int(group.path.name)],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True,
-        )  # fmt: skip
+            [*enter, "/bin/sh", "-c", _TIMED_WRITES, *arguments],
+            pass_fds=[int(group.path.name)],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
     try:
         elapsed_ns, message = writer.communicate(timeout=timeout_ms / 1000)
     except subprocess.TimeoutExpired:

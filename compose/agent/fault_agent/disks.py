@@ -127,8 +127,11 @@ def _try_write(disk: Disk, timeout_s: float) -> str:
     # A separate process, because a write to a frozen file system cannot be interrupted.
     writer = subprocess.Popen(
         ["/bin/sh", "-c", _WRITE, str(disk.beside_folder(f"probe-{os.getpid()}"))],
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True,
-    )  # fmt: skip
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        text=True,
+    )
     try:
         _, message = writer.communicate(timeout=timeout_s)
     except subprocess.TimeoutExpired:

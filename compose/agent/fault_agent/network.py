@@ -175,13 +175,15 @@ def drop_rules(chain: str, rule: DropRule, comment: str) -> str:
             "*filter",
             f":{chain} - [0:0]",
             *(f"-A {chain} {match} -j RETURN" for match in passing),
-            *(f"-A {chain} {match}{length}{request} -m comment --comment {label} {target}"
-              for match in dict.fromkeys(matches)),
+            *(
+                f"-A {chain} {match}{length}{request} -m comment --comment {label} {target}"
+                for match in dict.fromkeys(matches)
+            ),
             *(f"-I {hook} 1 -j {chain}" for hook in rule.hooks),
             "COMMIT",
             "",
         ]
-    )  # fmt: skip
+    )
 
 
 def _begins_request(api_key: int) -> str:
@@ -191,8 +193,11 @@ def _begins_request(api_key: int) -> str:
 
 
 def add_chain(chain: str, rule: DropRule, comment: str) -> None:
-    run_in_network(rule.container_pid, ["iptables-restore", "--noflush", "-w", "3"],
-            drop_rules(chain, rule, comment))  # fmt: skip
+    run_in_network(
+        rule.container_pid,
+        ["iptables-restore", "--noflush", "-w", "3"],
+        drop_rules(chain, rule, comment),
+    )
     if rule.reset:
         _close_connections(rule)
 
@@ -225,10 +230,16 @@ def _remove_chain(action: Action) -> str | None:
     saved = run_in_network(container_pid, ["iptables-save", "-t", "filter"])
     if f"\n:{chain} " not in saved:
         return f"there was no chain {chain}"
-    hooks = [f"-D {hook} -j {chain}" for hook in ("INPUT", "OUTPUT")
-             if f"-A {hook} -j {chain}\n" in saved]  # fmt: skip
-    run_in_network(container_pid, ["iptables-restore", "--noflush", "-w", "3"],
-            "\n".join(["*filter", *hooks, f"-F {chain}", f"-X {chain}", "COMMIT", ""]))  # fmt: skip
+    hooks = [
+        f"-D {hook} -j {chain}"
+        for hook in ("INPUT", "OUTPUT")
+        if f"-A {hook} -j {chain}\n" in saved
+    ]
+    run_in_network(
+        container_pid,
+        ["iptables-restore", "--noflush", "-w", "3"],
+        "\n".join(["*filter", *hooks, f"-F {chain}", f"-X {chain}", "COMMIT", ""]),
+    )
     return None
 
 

@@ -70,10 +70,14 @@ def start(container_pid: int, chain: str, *, ms: int, jitter_ms: int) -> int:
     arguments = map(str, (netlink.fileno(), number, container_pid, chain, ms, jitter_ms))
     with netlink:
         process = subprocess.Popen(
-            [sys.executable, "-SE", "-m", __name__, *arguments], cwd=Path(__file__).parents[1],
-            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            pass_fds=[netlink.fileno()], start_new_session=True,
-        )  # fmt: skip
+            [sys.executable, "-SE", "-m", __name__, *arguments],
+            cwd=Path(__file__).parents[1],
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            pass_fds=[netlink.fileno()],
+            start_new_session=True,
+        )
     if (line := process.stdout and process.stdout.readline()) != b"ready\n":
         raise AgentError(f"The process that delays packets did not start: {line!r}.")
     return number

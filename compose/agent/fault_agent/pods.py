@@ -48,9 +48,12 @@ def _network(pid: int) -> str | None:
 def hold_container(container_pid: int, lease: object) -> Response:
     """Keep the kubelet from noticing that a container has ended, and so from restarting it."""
     child = subprocess.Popen(
-        [sys.executable, "-SE", holder.__file__, str(container_pid)], stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True,
-    )  # fmt: skip
+        [sys.executable, "-SE", holder.__file__, str(container_pid)],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
+    )
     # It waits for a line, and ends without one.
     actions.record(lease, "release", container_pid, jvm=process(child.pid))
     assert child.stdin and child.stdout  # noqa: S101, PT018 (follows from PIPE)

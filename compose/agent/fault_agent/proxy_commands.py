@@ -154,9 +154,13 @@ def _chain(port: int) -> str:
 def _start() -> None:
     with (leases.FOLDER / "proxy.log").open("ab") as log:
         subprocess.Popen(
-            [sys.executable, "-SE", "-m", "fault_agent.proxy"], cwd=Path(__file__).parents[1],
-            stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-        )  # fmt: skip
+            [sys.executable, "-SE", "-m", "fault_agent.proxy"],
+            cwd=Path(__file__).parents[1],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
+        )
     wait_for(
         lambda: bool(_ask("leases", container_pid=0, port=0)),
         limit_s=_START_S,

@@ -33,9 +33,14 @@ def delay_threads(  # noqa: PLR0913 (the fields of the command)
 ) -> Response:
     """Arm the delays, even if the JVM is frozen or down. `failpoint_disarm` ends them."""
     settings = {
-        "action": "delay", "classes": classes, "class_count": class_count, "seed": seed,
-        "longest_ms": longest_ms, "only": " ".join(only), "origin_ns": time.monotonic_ns(),
-    }  # fmt: skip
+        "action": "delay",
+        "classes": classes,
+        "class_count": class_count,
+        "seed": seed,
+        "longest_ms": longest_ms,
+        "only": " ".join(only),
+        "origin_ns": time.monotonic_ns(),
+    }
     lines = [f"{key}={value}" for key, value in settings.items()]
     if min(class_count, longest_ms) < 1 or not all(line.isprintable() for line in lines):
         raise AgentError("Delays need class_count and longest_ms above 0, and no line breaks.")
@@ -45,9 +50,12 @@ def delay_threads(  # noqa: PLR0913 (the fields of the command)
     write_armed(folder, "\n".join(lines))
     subprocess.Popen(
         [sys.executable, "-SE", "-m", __name__, str(container_pid), name],
-        cwd=Path(__file__).parents[1], start_new_session=True,
-        stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-    )  # fmt: skip
+        cwd=Path(__file__).parents[1],
+        start_new_session=True,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     return {}
 
 
@@ -69,9 +77,12 @@ def thread_delays(container_pid: int, name: str) -> Response:
         for point, count in points:
             hits[point] += int(count)
     return {
-        "hits": +hits, "delayed_s": delayed_ns / 1e9, "rule_error": read_error(folder),
-        "jvms": len(reports), "state": states.get(running, "unattached") if running else None,
-    }  # fmt: skip
+        "hits": +hits,
+        "delayed_s": delayed_ns / 1e9,
+        "rule_error": read_error(folder),
+        "jvms": len(reports),
+        "state": states.get(running, "unattached") if running else None,
+    }
 
 
 def attach_while_armed(container_pid: int, name: str) -> None:

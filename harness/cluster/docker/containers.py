@@ -250,9 +250,14 @@ class ComposeProject:
         image = self.find(self._topology.agent).attrs["Image"]
         try:
             container = self._engine.containers.create(
-                image, ["-c", script], entrypoint="sh", volumes=[f"{volume}:{target}"],
-                network_mode="none", labels=dict(self._labels), log_config=READABLE_LOG,
-            )  # fmt: skip
+                image,
+                ["-c", script],
+                entrypoint="sh",
+                volumes=[f"{volume}:{target}"],
+                network_mode="none",
+                labels=dict(self._labels),
+                log_config=READABLE_LOG,
+            )
             try:
                 exit_code, output = run_to_end(container, timeout_s=self._compose.limit_s)
             finally:

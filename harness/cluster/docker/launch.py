@@ -98,9 +98,13 @@ def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluste
         if file and not file.replaced:
             images = {n.service: image_config(file, n.service, say=say) for n in file.nodes}
             topology = adapt_compose_file(
-                file, images, labels=run_labels, agent_image=agent_image, make_copies=copies.make,
+                file,
+                images,
+                labels=run_labels,
+                agent_image=agent_image,
+                make_copies=copies.make,
                 say=say,
-            )  # fmt: skip
+            )
             topology = replace(topology, properties=spec.client_config)
         else:
             image = ensure_cluster_image(spec, say=say)
@@ -120,9 +124,13 @@ def _launch(spec: ClusterSpec, run: str, folder: Path, say: Say) -> DockerCluste
                 topology = replace(topology, covered_images=ensure_version_images(spec, say=say))
             if file:
                 topology = adapt_services(
-                    file, topology, labels=run_labels, agent_image=agent_image,
-                    make_copies=copies.make, say=say,
-                )  # fmt: skip
+                    file,
+                    topology,
+                    labels=run_labels,
+                    agent_image=agent_image,
+                    make_copies=copies.make,
+                    say=say,
+                )
         project = ComposeProject(
             topology,
             _write_compose_file(topology, folder),

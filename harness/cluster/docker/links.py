@@ -9,8 +9,10 @@ from harness.core.cluster import ClientDirection
 from harness.core.errors import ClusterBroken
 
 _CLIENT_SIDES: Mapping[ClientDirection, str] = {
-    "both": "both", "to_broker": "in", "to_client": "out",
-}  # fmt: skip
+    "both": "both",
+    "to_broker": "in",
+    "to_client": "out",
+}
 
 
 def request_rules(links: Iterable[NodeLink], api_key: int) -> list[Rule]:

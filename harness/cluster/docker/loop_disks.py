@@ -64,9 +64,12 @@ def release_disks(
     }
     try:
         container = engine.containers.create(
-            labels[DISKS_LABEL], ["disks_release", argument], network_mode="none",
-            labels=own_labels, **agent_rights(has_disks=True),
-        )  # fmt: skip
+            labels[DISKS_LABEL],
+            ["disks_release", argument],
+            network_mode="none",
+            labels=own_labels,
+            **agent_rights(has_disks=True),
+        )
         try:
             exit_code, output = run_to_end(container, timeout_s=_RELEASE_S)
             if exit_code != 0:

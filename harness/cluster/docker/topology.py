@@ -135,14 +135,23 @@ def render(  # noqa: PLR0913 (keywords)
     nodes = [replace(node, properties=_properties(spec, node, nodes)) for node in nodes]
     agent = f"{project}-agent"
     text = rendered(
-        "cluster.yaml.j2", project=project, image=image, agent=agent, agent_image=agent_image,
-        nodes=nodes, has_zookeeper=spec.mode == "zookeeper", has_disks=bool(spec.disk_mib),
+        "cluster.yaml.j2",
+        project=project,
+        image=image,
+        agent=agent,
+        agent_image=agent_image,
+        nodes=nodes,
+        has_zookeeper=spec.mode == "zookeeper",
+        has_disks=bool(spec.disk_mib),
         labels=labels(run, owner) | disk_labels(spec, agent_image),
-        shared_folders=_shared_folders(spec), java_agents=_java_agents(spec),
+        shared_folders=_shared_folders(spec),
+        java_agents=_java_agents(spec),
         remote_storage=REMOTE_STORAGE if spec.tiered else None,
-        tuned=spec.tuned, cluster_id=random_uuid(), format_flags=_format_flags(spec, nodes),
+        tuned=spec.tuned,
+        cluster_id=random_uuid(),
+        format_flags=_format_flags(spec, nodes),
         secrets={name: _variable(name) for name in security.broker} if security else {},
-    )  # fmt: skip
+    )
     read_yaml(text)  # invalid YAML is a bug in the template: fail here, not in Compose
     topology = Topology(project=project, compose=text, nodes=tuple(nodes), agent=agent)
     if security is None:
@@ -234,7 +243,9 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
     ]
     version = numbers(spec.kafka)
     text = rendered(
-        "server.properties.j2", node=node, copies=min(3, spec.brokers),
+        "server.properties.j2",
+        node=node,
+        copies=min(3, spec.brokers),
         quorum=",".join(controllers) if spec.mode == "kraft" else "",
         is_dynamic=spec.has_dynamic_quorum,
         zookeeper=f"{_service(FIRST_ZOOKEEPER)}:{ZOOKEEPER_PORT}",
@@ -242,10 +253,11 @@ def _properties(spec: ClusterSpec, node: Node, nodes: Sequence[Node]) -> str:
         replication_port=port_beside(REPLICATION_PORT, node.service_ports),
         offsets_partitions=OFFSETS_PARTITIONS,
         has_transactions=not version or version >= FIRST_IDEMPOTENCE,
-        transactions_partitions=TRANSACTIONS_PARTITIONS, client_protocol=spec.security.upper(),
+        transactions_partitions=TRANSACTIONS_PARTITIONS,
+        client_protocol=spec.security.upper(),
         rack=spec.rack_of(node.node_id),
         has_follower_fetch=not version or version >= FIRST_FOLLOWER_FETCH,
-    )  # fmt: skip
+    )
     settings = dict(line.split("=", 1) for line in text.splitlines()) | dict(spec.config)
     return "".join(f"{key}={value}\n" for key, value in settings.items())
 

@@ -148,9 +148,13 @@ def copy_replicas(
             partitions=tuple(sorted(logs)),
         )
     copied = CopiedLogs(
-        reasons=tuple(reasons), brokers=brokers, bytes=total_bytes, from_ns=begin_ns,
-        to_ns=time.monotonic_ns(), transactions=transactions,
-    )  # fmt: skip
+        reasons=tuple(reasons),
+        brokers=brokers,
+        bytes=total_bytes,
+        from_ns=begin_ns,
+        to_ns=time.monotonic_ns(),
+        transactions=transactions,
+    )
     folder.mkdir(parents=True, exist_ok=True)
     write_atomically(folder / Path(COPIED_LOGS.name).name, canonical_json(as_json(copied)))
 

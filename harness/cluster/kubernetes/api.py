@@ -144,10 +144,14 @@ class Api:
 
         with _as_api_error():
             for event in watch.stream(
-                CoreV1Api(self._client).list_namespaced_pod, namespace, label_selector=selector,
-                resource_version=version, timeout_seconds=_RENEW_S, allow_watch_bookmarks=True,
+                CoreV1Api(self._client).list_namespaced_pod,
+                namespace,
+                label_selector=selector,
+                resource_version=version,
+                timeout_seconds=_RENEW_S,
+                allow_watch_bookmarks=True,
                 _request_timeout=(TIMEOUT_S, _RENEW_S + TIMEOUT_S),
-            ):  # fmt: skip
+            ):
                 if event:
                     yield event["type"], event["raw_object"]
 
@@ -185,9 +189,12 @@ class Api:
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         with _as_api_error():
             response: urllib3.BaseHTTPResponse = self._client.call_api(
-                method, self.server + path, self._headers() | {"Content-Type": kind}, body,
+                method,
+                self.server + path,
+                self._headers() | {"Content-Type": kind},
+                body,
                 _request_timeout=(TIMEOUT_S, read_s),
-            ).response  # fmt: skip
+            ).response
             if response.status >= 300:
                 raise refusal(response.status, response.data)
         return response

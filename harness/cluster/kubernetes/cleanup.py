@@ -113,8 +113,10 @@ def _remove_objects(api: Api, changes: Changes) -> Iterator[str]:
             yield f"Deleted the agent {namespace}/{job['metadata']['name']}."
         wait_until(
             lambda: not api.items(path_of("pods", namespace), selector),
-            timeout_s=_GONE_S, interval_s=0.5, what="the agent pods to end",
-        )  # fmt: skip
+            timeout_s=_GONE_S,
+            interval_s=0.5,
+            what="the agent pods to end",
+        )
 
 
 def _await_access(found: FoundCluster, spec: ClusterSpec) -> ClientAccess:
@@ -136,8 +138,9 @@ def _delete_topics(admin: Admin, changes: Changes) -> list[str]:
     def listed() -> set[str]:
         (names,) = wait_until(
             lambda: None if (found := admin.all_topic_names()) is None else (found,),
-            timeout_s=_GONE_S, what="a broker to respond",
-        )  # fmt: skip
+            timeout_s=_GONE_S,
+            what="a broker to respond",
+        )
         return names
 
     present = sorted(listed().intersection(changes.topics))
@@ -151,8 +154,9 @@ def _delete_topics(admin: Admin, changes: Changes) -> list[str]:
     # The next run would take a topic that a broker still lists for someone else's.
     wait_until(
         lambda: listed().isdisjoint(own),
-        timeout_s=_GONE_S, what="the run's topics to be deleted",
-    )  # fmt: skip
+        timeout_s=_GONE_S,
+        what="the run's topics to be deleted",
+    )
     return own
 
 

@@ -104,9 +104,15 @@ def _open(found: FoundCluster, spec: ClusterSpec, stack: ExitStack, say: Say) ->
     }
     evidence = stack.enter_context(closing(PodEvidence(found, watch, shells, clients.folder)))
     return Connection(
-        found=found, clients=clients, ledger=ledger, watch=watch, shells=shells, evidence=evidence,
-        close=stack.close, names=names,
-    )  # fmt: skip
+        found=found,
+        clients=clients,
+        ledger=ledger,
+        watch=watch,
+        shells=shells,
+        evidence=evidence,
+        close=stack.close,
+        names=names,
+    )
 
 
 def _check(cluster: KubernetesCluster, connection: Connection, say: Say) -> None:

@@ -103,11 +103,13 @@ class FoundCluster:
         timeouts = ("broker.session.timeout.ms", "replica.lag.time.max.ms")
         stated = {key: each.properties.get(key, "") for each in self.nodes for key in timeouts}
         return replace(
-            spec, pods=facts, brokers=len(self.brokers),
+            spec,
+            pods=facts,
+            brokers=len(self.brokers),
             controllers=len(self.nodes) - len(self.brokers),
             kafka=version_in_jars(each.version for each in self.brokers),
             config=tuple((key, text) for key, text in stated.items() if text.isdecimal()),
-        )  # fmt: skip
+        )
 
 
 def find_resource(api: Api, target: str) -> FoundCluster:
@@ -254,19 +256,29 @@ def _read_node(shell: NodeShell, words: Sequence[str], pod: Object, container: O
         raise UsageError(f"The node id and log directories of pod {name} cannot be read in {file}.")
     is_broker = "broker" in split_list(properties["process.roles"])
     node = Node(
-        node_id=int(node_id), service=name, container=name, port=None,
-        kind="broker" if is_broker else "controller", data=data, log_dirs=log_dirs,
+        node_id=int(node_id),
+        service=name,
+        container=name,
+        port=None,
+        kind="broker" if is_broker else "controller",
+        data=data,
+        log_dirs=log_dirs,
         replication_port=replication_port(properties) if is_broker else None,
-        controller_port=controller_port(properties), gc_log=None, server_log=None,
-    )  # fmt: skip
+        controller_port=controller_port(properties),
+        gc_log=None,
+        server_log=None,
+    )
     claims = [claim_of(folder, pod, container) for folder in (*log_dirs, data)]
     jars = f"{shell.call('jvm_files').text} {' '.join(words)}"
     return PodNode(
-        node=node, container=shell.container, properties=properties,
+        node=node,
+        container=shell.container,
+        properties=properties,
         claims=tuple(dict.fromkeys(filter(None, claims))) if all(claims) else (),
         is_init=shell.call("jvm_state").text.startswith("1 "),
-        cluster_id=identity.get("cluster.id", ""), version=jars_of_kafka(jars),
-    )  # fmt: skip
+        cluster_id=identity.get("cluster.id", ""),
+        version=jars_of_kafka(jars),
+    )
 
 
 def jars_of_kafka(text: str) -> str:

@@ -24,10 +24,12 @@ def diagnose(spec: ClusterSpec) -> Iterator[CheckResult]:
         for right in rights(target, spec.agent_image and spec.agent_namespace):
             if has_operator is None or right.is_of_strimzi in (None, has_operator):
                 yield CheckResult(
-                    name="right", ok=is_granted(api, right), detail=str(right),
+                    name="right",
+                    ok=is_granted(api, right),
+                    detail=str(right),
                     cost=f"needed for {right.needed_for}",
                     remedy=f"`kafka-chaos init --kubernetes {target}{flag}` writes the Role",
-                )  # fmt: skip
+                )
 
         def reach_brokers() -> str:
             found = discover(api, target)

@@ -95,9 +95,11 @@ class PodEvidence:
             if end.finished_s:
                 from_ns = clock.asked_ns + round(end.finished_s * 1e9) - clock.host_ns
             return ProcessExit(
-                status=end.status, from_ns=min(from_ns, end.seen_ns), to_ns=end.seen_ns,
+                status=end.status,
+                from_ns=min(from_ns, end.seen_ns),
+                to_ns=end.seen_ns,
                 is_deleted=end.is_deleted,
-            )  # fmt: skip
+            )
 
         nodes = []
         for node_id, each in self._nodes.items():
@@ -110,11 +112,14 @@ class PodEvidence:
                 )
             nodes.append(
                 NodeProcesses(
-                    node=node_id, service=each.node.service, kind=each.node.kind,
-                    running=is_running, exits=tuple(exits),
+                    node=node_id,
+                    service=each.node.service,
+                    kind=each.node.kind,
+                    running=is_running,
+                    exits=tuple(exits),
                     container=ContainerState(running=is_running, error=pod.problem if pod else ""),
                 )
-            )  # fmt: skip
+            )
         document = Processes(asked_ns=asked_ns, answered_ns=time.monotonic_ns(), nodes=tuple(nodes))
         PROCESSES.write(run, document)
 
@@ -134,11 +139,14 @@ class PodEvidence:
         folder = run / "cluster"
         disks = {
             node_id: BrokerDisk(
-                node_id=node_id, service=each.node.service, stream=each.container.stream,
-                log_dirs=each.node.log_dirs, edit_checkpoint=partial(own_checkpoints, topics),
+                node_id=node_id,
+                service=each.node.service,
+                stream=each.container.stream,
+                log_dirs=each.node.log_dirs,
+                edit_checkpoint=partial(own_checkpoints, topics),
             )
             for node_id, each in self._nodes.items()
-        }  # fmt: skip
+        }
         brokers = [disks[n] for n, each in self._nodes.items() if each.node.kind == "broker"]
         with tempfile.TemporaryDirectory(dir=self._private) as name:
             whole = Path(name)
@@ -157,9 +165,11 @@ class PodEvidence:
         voters = []
         for node_id, each in self._nodes.items():
             voter = VoterState(
-                node=node_id, service=each.node.service, high_watermark=None,
+                node=node_id,
+                service=each.node.service,
+                high_watermark=None,
                 why="the quorum had no leader at the end",
-            )  # fmt: skip
+            )
             if quorum and node_id in quorum.log_ends:
                 end = max(0, min(quorum.high_watermark, quorum.log_ends[node_id]))
                 voter = replace(voter, high_watermark=end, why=None)

@@ -97,8 +97,10 @@ class NodeLog:
             query["sinceTime"] = (self._last[1] + self._last[3]).decode()
         self._stream = container.api.follow(
             path_of("pods", container.namespace, container.pod, "log"),
-            container=container.name, timestamps="true", **query,
-        )  # fmt: skip
+            container=container.name,
+            timestamps="true",
+            **query,
+        )
         return self._after_last(self._stream)
 
     def _after_last(self, stream: Lines) -> Iterator[bytes]:

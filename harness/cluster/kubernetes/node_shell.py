@@ -79,9 +79,11 @@ class NodeShell:
             text, end, status = printed.decode(errors="replace").rpartition(self._end)
             if end and status.endswith(".\n"):
                 return Output(
-                    text=text, is_ok=status == "0.\n", asked_ns=asked_ns,
+                    text=text,
+                    is_ok=status == "0.\n",
+                    asked_ns=asked_ns,
                     answered_ns=time.monotonic_ns(),
-                )  # fmt: skip
+                )
         return None
 
     def _drop(self) -> None:

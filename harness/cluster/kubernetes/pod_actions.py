@@ -53,9 +53,11 @@ class PodActions:
 
     def _evict(self, pod: Pod) -> str:
         eviction = {
-            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod.name},
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": pod.name},
             "deleteOptions": {"preconditions": {"uid": pod.uid}},
-        }  # fmt: skip
+        }
         try:
             self._api.send("POST", path_of("pods", self._namespace, pod.name, "eviction"), eviction)
         except ApiError as error:

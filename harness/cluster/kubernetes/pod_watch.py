@@ -149,10 +149,12 @@ class PodWatch:
             if (name := ended.get("containerID")) and not containers.get(name):
                 finished = ended.get("finishedAt")
                 containers[name] = ContainerExit(
-                    pod_uid=uid, status=ended["exitCode"], seen_ns=now_ns,
+                    pod_uid=uid,
+                    status=ended["exitCode"],
+                    seen_ns=now_ns,
                     finished_s=finished and datetime.fromisoformat(finished).timestamp(),
                     is_deleted=uid in self._deleted_ns or _is_disrupted(pod),
-                )  # fmt: skip
+                )
 
     def _note_gone(self, node_id: int, uid: str, now_ns: int) -> None:
         """A pod that is removed by force never reports how its container ended."""

@@ -76,9 +76,11 @@ def is_granted(api: Api, right: Right) -> bool:
     qualified, _, subresource = right.resource.partition("/")
     resource, _, group = qualified.partition(".")
     attributes = {
-        "namespace": right.namespace, "group": group, "resource": resource,
+        "namespace": right.namespace,
+        "group": group,
+        "resource": resource,
         "subresource": subresource,
-    }  # fmt: skip
+    }
     return all(
         api.send(
             "POST",
@@ -114,12 +116,15 @@ def _objects(target: str, agent_namespace: str | None) -> Iterator[Object]:
         kind, role = "Role" if namespace else "ClusterRole", f"{ACCOUNT}-{own}-{name}"
         place = {"namespace": namespace} if namespace else {}
         yield {
-            "apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": {"name": role, **place},
+            "apiVersion": f"{_RBAC}/v1",
+            "kind": kind,
+            "metadata": {"name": role, **place},
             "rules": [right.rule() for right in granted],
-        }  # fmt: skip
+        }
         yield {
-            "apiVersion": f"{_RBAC}/v1", "kind": f"{kind}Binding",
+            "apiVersion": f"{_RBAC}/v1",
+            "kind": f"{kind}Binding",
             "metadata": {"name": role, **place},
             "roleRef": {"apiGroup": _RBAC, "kind": kind, "name": role},
             "subjects": [{"kind": "ServiceAccount", **account}],
-        }  # fmt: skip
+        }

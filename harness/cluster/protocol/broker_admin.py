@@ -52,8 +52,11 @@ class BrokerAdmin(BrokerMetadata):
             for name, own in by_topic.items()
         ]
         response = self._connection().send(
-            "ElectLeaders", 1, ElectionType=_PREFERRED, TopicPartitions=topics,
+            "ElectLeaders",
+            1,
+            ElectionType=_PREFERRED,
+            TopicPartitions=topics,
             TimeoutMs=_TIMEOUT_MS,
-        )  # fmt: skip
+        )
         results = response["ReplicaElectionResults"]
         return [response, *(each for own in results for each in own["PartitionResult"])]

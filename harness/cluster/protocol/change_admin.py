@@ -159,18 +159,22 @@ class ChangeAdmin(Admin):
         """Add and remove voters of a dynamic quorum (KIP-853)."""
         for change in changes:
             voter = {
-                "ClusterId": None, "VoterId": change.broker or 0,
+                "ClusterId": None,
+                "VoterId": change.broker or 0,
                 "VoterDirectoryId": uuid_bytes(change.name),
-            }  # fmt: skip
+            }
             if change.value is None:
                 self._forward("RemoveRaftVoter", change, _VOTER_NOT_FOUND, **voter)
                 continue
             host, _, port = str(change.value).rpartition(":")
             self._forward(
-                "AddRaftVoter", change, _DUPLICATE_VOTER, **voter,
+                "AddRaftVoter",
+                change,
+                _DUPLICATE_VOTER,
+                **voter,
                 TimeoutMs=int((_TIMEOUT_S - 1) * 1000),
                 Listeners=[{"Name": "CONTROLLER", "Host": host, "Port": int(port)}],
-            )  # fmt: skip
+            )
 
     def _forward(self, api: str, change: Change, done_before: int, **fields: object) -> None:
         """Send a request for the controller to the first broker that responds.

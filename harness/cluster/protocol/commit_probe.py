@@ -54,9 +54,13 @@ class CommitProbe:
         with suppress(OSError):
             code = self._commit(self._coordinator, partition)
         line = ProbedCommit(
-            group=self.group, topic=self.topic, partition=partition, offset=self._attempts,
-            time_ns=time.monotonic_ns(), error_code=code,
-        )  # fmt: skip
+            group=self.group,
+            topic=self.topic,
+            partition=partition,
+            offset=self._attempts,
+            time_ns=time.monotonic_ns(),
+            error_code=code,
+        )
         if code == 0:
             self._acknowledged += 1
             with suppress(OSError):
@@ -75,9 +79,12 @@ class CommitProbe:
     def _commit(self, coordinator: BrokerSocket, partition: int) -> int:
         offset = {"PartitionIndex": partition, "CommittedOffset": self._attempts}
         response = coordinator.send(
-            "OffsetCommit", 2, GroupId=self.group, RetentionTimeMs=_RETENTION_MS,
+            "OffsetCommit",
+            2,
+            GroupId=self.group,
+            RetentionTimeMs=_RETENTION_MS,
             Topics=[{"Name": self.topic, "Partitions": [offset]}],
-        )  # fmt: skip
+        )
         return int(response["Topics"][0]["Partitions"][0]["ErrorCode"])
 
     def _fetch(self, coordinator: BrokerSocket) -> dict[str, int] | None:

@@ -33,9 +33,12 @@ def raise_epoch(
         before = reached
         with suppress(OSError):
             coordinator = coordinator_socket(
-                transactional_id, TRANSACTION, addresses=addresses, security=security,
+                transactional_id,
+                TRANSACTION,
+                addresses=addresses,
+                security=security,
                 timeout_s=_REQUEST_S,
-            )  # fmt: skip
+            )
             with closing(coordinator):
                 while reached < min(epoch, before + _EPOCHS_PER_WAIT) and not stop.is_set():
                     if (response := coordinator.send("InitProducerId", 1, **request))["ErrorCode"]:

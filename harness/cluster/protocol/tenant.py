@@ -93,25 +93,41 @@ class Tenant:
     ) -> None:
         """Commit offsets with a retention time, which only old versions of the request have."""
         self._send(
-            coordinator, "OffsetCommit", 2, GroupId=group, GenerationIdOrMemberEpoch=generation,
-            MemberId=member_id, RetentionTimeMs=_RETENTION_MS, Topics=self._offsets(),
-        )  # fmt: skip
+            coordinator,
+            "OffsetCommit",
+            2,
+            GroupId=group,
+            GenerationIdOrMemberEpoch=generation,
+            MemberId=member_id,
+            RetentionTimeMs=_RETENTION_MS,
+            Topics=self._offsets(),
+        )
 
     def _join_classic_group(self, coordinator: BrokerSocket, group: str) -> None:
         joined = self._send(
-            coordinator, "JoinGroup", 2, GroupId=group, SessionTimeoutMs=_SESSION_MS,
-            RebalanceTimeoutMs=100, ProtocolType="consumer",
+            coordinator,
+            "JoinGroup",
+            2,
+            GroupId=group,
+            SessionTimeoutMs=_SESSION_MS,
+            RebalanceTimeoutMs=100,
+            ProtocolType="consumer",
             Protocols=[{"Name": "range", "Metadata": self._subscription()}],
-        )  # fmt: skip
+        )
         if joined is None:
             return
         member_id, generation = joined["MemberId"], joined["GenerationId"]
         # A ConsumerProtocolAssignment of version 0, without partitions or user data.
         nothing = struct.pack(">hii", 0, 0, -1)
         self._send(
-            coordinator, "SyncGroup", 1, GroupId=group, MemberId=member_id, GenerationId=generation,
+            coordinator,
+            "SyncGroup",
+            1,
+            GroupId=group,
+            MemberId=member_id,
+            GenerationId=generation,
             Assignments=[{"MemberId": member_id, "Assignment": nothing}],
-        )  # fmt: skip
+        )
         self._commit(coordinator, group, member_id, generation)
         if self.random.getrandbits(1):
             self._send(coordinator, "LeaveGroup", 1, GroupId=group, MemberId=member_id)
@@ -122,13 +138,16 @@ class Tenant:
         assignor, members = random.choice(("uniform", "range")), list[Message]()
         for number in range(random.randint(2, _MAX_MEMBERS)):
             member: Message = {
-                "GroupId": group, "MemberId": f"{random.getrandbits(64):x}", "MemberEpoch": 0,
+                "GroupId": group,
+                "MemberId": f"{random.getrandbits(64):x}",
+                "MemberEpoch": 0,
                 "SubscribedTopicNames": topics if number else self._padded(topics),
                 "SubscribedTopicRegex": random.choice((None, None, f"{topics[0]}.*")),
                 "InstanceId": random.choice((None, None, f"static-{number}")),
-                "ServerAssignor": assignor, "RebalanceTimeoutMs": _REBALANCE_MS,
+                "ServerAssignor": assignor,
+                "RebalanceTimeoutMs": _REBALANCE_MS,
                 "TopicPartitions": [],
-            }  # fmt: skip
+            }
             members.append(member)
             self._heartbeat(coordinator, member)
         for member in (*members, *members):
@@ -147,9 +166,14 @@ class Tenant:
         for epoch in (0, -1):
             for member, topics in members.items():
                 self._send(
-                    coordinator, "ShareGroupHeartbeat", 1, GroupId=group, MemberId=member,
-                    MemberEpoch=epoch, SubscribedTopicNames=topics,
-                )  # fmt: skip
+                    coordinator,
+                    "ShareGroupHeartbeat",
+                    1,
+                    GroupId=group,
+                    MemberId=member,
+                    MemberEpoch=epoch,
+                    SubscribedTopicNames=topics,
+                )
             coordinator.send("ShareGroupDescribe", 1, GroupIds=[group])
             all_offsets = [{"GroupId": group, "Topics": None}]
             coordinator.send("DescribeShareGroupOffsets", 0, Groups=all_offsets)

@@ -106,54 +106,72 @@ _GUIDE = "docs/guides/applications.md"
 _CHECKLIST = "docs/reference/checklist.md"
 _WHATEVER_THE_CASE = (
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.kind == "vanished", source=_GUIDE,
+        anomaly="app-missing",
+        given=lambda seen: seen.kind == "vanished",
+        source=_GUIDE,
         cause="Rows that had been stored were removed, as when a table is created at each start.",
         fix="Keep the table across restarts. In Hibernate, ddl-auto must not be create.",
     ),
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.kind == "output-lost", source=_GUIDE,
+        anomaly="app-missing",
+        given=lambda seen: seen.kind == "output-lost",
+        source=_GUIDE,
         cause="Kafka lost outputs that a consumer had already read.",
         fix="This is not the program's fault. Check the brokers' settings and logs.",
     ),
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.is_calm, source=_GUIDE,
+        anomaly="app-missing",
+        given=lambda seen: seen.is_calm,
+        source=_GUIDE,
         cause="The program also loses inputs without any fault. It may filter or reject them.",
         fix="Read its log in the run folder. Give --app-record a record that it accepts, and name "
         "all of its outputs.",
     ),
     Advice(
-        anomaly="app-duplicate", given=lambda seen: seen.is_calm, source=_GUIDE,
+        anomaly="app-duplicate",
+        given=lambda seen: seen.is_calm,
+        source=_GUIDE,
         cause="The program also repeats inputs without any fault.",
         fix="If it writes an id several times on purpose, use --guarantee at-least-once.",
     ),
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.own_stop == "heal", source=SEMANTICS,
+        anomaly="app-missing",
+        given=lambda seen: seen.own_stop == "heal",
+        source=SEMANTICS,
         cause="An instance got SIGTERM, or its partitions moved back, before it had written inputs "
         "that it had already committed or confirmed.",
         fix="On shutdown and on revocation, finish and flush the inputs before their commit.",
     ),
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.own_stop == "restart", source=SEMANTICS,
+        anomaly="app-missing",
+        given=lambda seen: seen.own_stop == "restart",
+        source=SEMANTICS,
         cause="The program had committed or confirmed inputs that it had not written when the run "
         "restarted it.",
         fix="Commit or confirm an input only after all of its writes have succeeded.",
     ),
     Advice(
-        anomaly="app-stuck", given=lambda seen: seen.has_left, source=_CHECKLIST,
+        anomaly="app-stuck",
+        given=lambda seen: seen.has_left,
+        source=_CHECKLIST,
         cause="An instance left its group and never joined again. The others took over its "
         "partitions, which hides the hang until the last one stops too.",
         fix="Look at the saved stacks. Exit when the consumer has stopped or a call does not "
         "return in time, and upgrade the library.",
     ),
     Advice(
-        anomaly="app-stuck", given=lambda seen: seen.is_uncommitted, source=_CHECKLIST,
+        anomaly="app-stuck",
+        given=lambda seen: seen.is_uncommitted,
+        source=_CHECKLIST,
         cause="The program kept working, but no longer committed. A restart repeats all of that "
         "work.",
         fix="Check the result of each commit, and exit if they keep failing. If the library has "
         "lost its coordinator, upgrade it.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS, remedy="outputs",
+        anomaly=RESULT,
+        source=SEMANTICS,
+        remedy="outputs",
         given=lambda seen: seen.is_overwritten and seen.kind != UNREADABLE,
         cause="The latest output of these rows was lost, or replaced by an older one. Their next "
         "input made them right again, so the program's state was intact.",
@@ -161,92 +179,118 @@ _WHATEVER_THE_CASE = (
         "instance write once it has lost its partitions.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS, remedy="state", given=lambda seen: seen.is_reset,
+        anomaly=RESULT,
+        source=SEMANTICS,
+        remedy="state",
+        given=lambda seen: seen.is_reset,
         cause="These rows started again from zero, or from an earlier value. The program lost its "
         "state, but not its input offsets.",
         fix="Keep the state in a durable store, save it together with the offsets, and restore "
         "both whenever a partition is assigned.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS, remedy="repeats",
+        anomaly=RESULT,
+        source=SEMANTICS,
+        remedy="repeats",
         given=lambda seen: seen.kind == "too-high",
         cause="These rows stayed too high. The program processed inputs again that its state "
         "already included.",
         fix="Store the offsets in the same transaction or checkpoint as the state, and resume from "
         "them.",
     ),
-)  # fmt: skip
+)
 _OTHERWISE = (
     Advice(
-        anomaly=RESULT, source=SEMANTICS, remedy="outputs",
+        anomaly=RESULT,
+        source=SEMANTICS,
+        remedy="outputs",
         given=lambda seen: seen.kind == "too-low",
         cause="These rows stayed too low, but did not start again from zero. The program moved "
         "past inputs that its saved state did not include.",
         fix="Commit an offset only after the state that includes its input is durable.",
     ),
     Advice(
-        anomaly=RESULT, source="docs/reference/queries.md",
+        anomaly=RESULT,
+        source="docs/reference/queries.md",
         given=lambda seen: seen.kind == UNREADABLE,
         cause="The program wrote a record that is incomplete, or has other types than usual.",
         fix="Write each record in one piece, and send errors to a topic of their own.",
     ),
     Advice(
-        anomaly=RESULT, source=SEMANTICS, remedy="repeats",
+        anomaly=RESULT,
+        source=SEMANTICS,
+        remedy="repeats",
         cause="The program processed inputs again or skipped them, and so wrote another result.",
         fix="Let the result depend only on the inputs, and write it in one transaction with their "
         "offsets.",
     ),
     Advice(
-        anomaly="app-missing", given=lambda seen: seen.is_partial, source=SEMANTICS,
+        anomaly="app-missing",
+        given=lambda seen: seen.is_partial,
+        source=SEMANTICS,
         cause="The program wrote one output, and never wrote the other.",
         fix="Commit only after both writes have succeeded, and repeat both if an input comes "
         "again. Or publish from an outbox table.",
     ),
     Advice(
-        anomaly="app-missing", source=SEMANTICS, remedy="outputs",
+        anomaly="app-missing",
+        source=SEMANTICS,
+        remedy="outputs",
         cause="The program treated inputs as done before their outputs were durable.",
         fix="Mark, commit or confirm an input only after all of its writes have succeeded.",
     ),
     Advice(
-        anomaly="app-stuck", source=_GUIDE,
+        anomaly="app-stuck",
+        source=_GUIDE,
         cause="The program does not continue after the fault.",
         fix="Give each call a timeout, and retry or exit after an error. If a liveness probe "
         "would restart it, use --app-liveness.",
     ),
     Advice(
-        anomaly="app-crash", source=_CHECKLIST,
+        anomaly="app-crash",
+        source=_CHECKLIST,
         cause="The program or one of its libraries has a defect, such as a nil pointer.",
         fix="Read the stack in the instance's log. If it ends in a library, upgrade that library.",
     ),
     Advice(
-        anomaly="app-duplicate", source=SEMANTICS, by_library=READ_COMMITTED,
-        given=lambda seen: seen.follows_transactions
-        and "read_uncommitted" in seen.profile.isolation,
+        anomaly="app-duplicate",
+        source=SEMANTICS,
+        by_library=READ_COMMITTED,
+        given=lambda seen: (
+            seen.follows_transactions and "read_uncommitted" in seen.profile.isolation
+        ),
         cause="The stage reads the aborted transactions of the stage before it.",
         fix="Set isolation.level=read_committed.",
     ),
     Advice(
-        anomaly="app-duplicate", source=SEMANTICS, remedy="repeats",
+        anomaly="app-duplicate",
+        source=SEMANTICS,
+        remedy="repeats",
         cause="The program processed inputs again, and its writes are not idempotent.",
         fix="Write the output and the offset in one transaction, or deduplicate by an id.",
     ),
     Advice(
-        anomaly="app-disorder", source=_GUIDE, given=lambda seen: DUMP in seen.spec.outputs,
+        anomaly="app-disorder",
+        source=_GUIDE,
+        given=lambda seen: DUMP in seen.spec.outputs,
         cause="Inputs of one key were processed concurrently, or the dump has another order.",
         fix="Let one worker finish each input of a key before it takes the next. The dump must "
         "print its records in the order in which they were written, which in SQL needs ORDER BY.",
     ),
     Advice(
-        anomaly="app-disorder", source=_GUIDE,
+        anomaly="app-disorder",
+        source=_GUIDE,
         cause="Inputs of one key were processed or retried concurrently.",
         fix="Let one worker finish each input of a key before it takes the next.",
     ),
     Advice(
-        anomaly="app-phantom", source=_GUIDE,
+        anomaly="app-phantom",
+        source=_GUIDE,
         cause="The program passed on inputs that were never committed.",
-        fix="Read with isolation.level=read_committed.", by_library=READ_COMMITTED,
+        fix="Read with isolation.level=read_committed.",
+        by_library=READ_COMMITTED,
     ),
-)  # fmt: skip
+)
 
 
 def advice_lines(symptom: Symptom, of_case: Iterable[Advice] = ()) -> list[str]:

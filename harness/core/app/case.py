@@ -147,7 +147,14 @@ def register_case(  # noqa: PLR0913 (keywords of the public API)
         api_key(api)
     CASES.load()
     case = Case(
-        name=name, what=what, fault=fault, target=target, hold_s=hold_s, api=api, family=name,
-        advice=tuple(advice), is_on_request=is_on_request,
-    )  # fmt: skip
+        name=name,
+        what=what,
+        fault=fault,
+        target=target,
+        hold_s=hold_s,
+        api=api,
+        family=name,
+        advice=tuple(advice),
+        is_on_request=is_on_request,
+    )
     CASES.register(name)(case)

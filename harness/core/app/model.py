@@ -232,13 +232,22 @@ class AppSpec:
         of_others = {name for each in self.stages if each != stage for name in each.outputs}
         shared = of_others & set(stage.outputs)
         return replace(
-            self, name=stage.name, command=stage.command, service=stage.service,
-            instances=stage.instances, input=first, more_inputs=tuple(others), upstream=upstream,
-            outputs=stage.outputs, required=None, guarantee=stage.guarantee, stages=(),
+            self,
+            name=stage.name,
+            command=stage.command,
+            service=stage.service,
+            instances=stage.instances,
+            input=first,
+            more_inputs=tuple(others),
+            upstream=upstream,
+            outputs=stage.outputs,
+            required=None,
+            guarantee=stage.guarantee,
+            stages=(),
             endpoint=self.endpoint if ENDPOINT in stage.outputs else None,
             spread_inputs=(*self.spread_inputs, *(upstream if self.queries else ())),
             shares_output=not all(map(DEAD_LETTERS.search, shared)),
-        )  # fmt: skip
+        )
 
     @property
     def title(self) -> str:

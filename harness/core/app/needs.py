@@ -14,9 +14,15 @@ Facts = Mapping[str, Any]
 """The evidence of one attempt's fault, together with what its case has observed."""
 
 Need = Literal[
-    "commit", "commit-while-held", "errors", "new-leader", "new-member", "no-replay", "rebalance",
+    "commit",
+    "commit-while-held",
+    "errors",
+    "new-leader",
+    "new-member",
+    "no-replay",
+    "rebalance",
     "takeover",
-]  # fmt: skip
+]
 
 PART = "part"
 """The key of the service, broker, moment or API that an attempt was for."""

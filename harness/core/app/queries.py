@@ -82,9 +82,11 @@ class Queries:
         whole = self
         if self.where is None:
             whole = replace(
-                self, expect=self.expect or stored.expect, actual=self.actual or stored.actual,
+                self,
+                expect=self.expect or stored.expect,
+                actual=self.actual or stored.actual,
                 tolerance=self.tolerance or stored.tolerance,
-            )  # fmt: skip
+            )
         whole.check()
         return whole
 

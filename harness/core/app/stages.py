@@ -121,11 +121,14 @@ def _stage(name: str, given: Mapping[str, Any], others: Sequence[str]) -> Stage:
     if given["guarantee"] not in get_args(Guarantee):
         raise wrong(f"must have one of these guarantees: {', '.join(get_args(Guarantee))}")
     return Stage(
-        name=name, command=command or None, service=service or None,
-        instances=int(given["instances"]), guarantee=given["guarantee"],
+        name=name,
+        command=command or None,
+        service=service or None,
+        instances=int(given["instances"]),
+        guarantee=given["guarantee"],
         inputs=_places(name, "input", given, others),
         outputs=_places(name, "output", given, others),
-    )  # fmt: skip
+    )
 
 
 def _places(

@@ -25,9 +25,23 @@ _JAVA = 17
 """The brokers' Java; see compose/broker/Dockerfile."""
 _UTF8, _LONG, _DOUBLE = 1, 5, 6
 _CONSTANT_BYTES = {
-    3: 4, 4: 4, _LONG: 8, _DOUBLE: 8, 7: 2, 8: 2, 9: 4, 10: 4, 11: 4, 12: 4, 15: 3, 16: 2, 17: 4,
-    18: 4, 19: 2, 20: 2,
-}  # fmt: skip
+    3: 4,
+    4: 4,
+    _LONG: 8,
+    _DOUBLE: 8,
+    7: 2,
+    8: 2,
+    9: 4,
+    10: 4,
+    11: 4,
+    12: 4,
+    15: 3,
+    16: 2,
+    17: 4,
+    18: 4,
+    19: 2,
+    20: 2,
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,9 +21,13 @@ IDEMPOTENT = ProducerGuarantees(
 
 _ALWAYS: Version = ()
 _GROUP_KEYS = (
-    "session.timeout.ms", "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.min.bytes",
-    "fetch.max.wait.ms", "max.partition.fetch.bytes",
-)  # fmt: skip
+    "session.timeout.ms",
+    "heartbeat.interval.ms",
+    "max.poll.interval.ms",
+    "fetch.min.bytes",
+    "fetch.max.wait.ms",
+    "max.partition.fetch.bytes",
+)
 _COMMON_KEYS = (*_GROUP_KEYS, "client.rack", "metadata.max.age.ms", "request.timeout.ms")
 
 
@@ -96,10 +100,21 @@ _ADAPTERS = (
         static_members_since=(2, 3),
         checks_leader_epochs_since=(3, 0),
         keys=(
-            *_COMMON_KEYS, "retries", _IN_FLIGHT, "linger.ms", "batch.size", "delivery.timeout.ms",
-            "max.request.size", "max.block.ms", "fetch.max.bytes", "connections.max.idle.ms",
-            "reconnect.backoff.ms", "reconnect.backoff.max.ms", "retry.backoff.ms",
-            "send.buffer.bytes", "receive.buffer.bytes",
+            *_COMMON_KEYS,
+            "retries",
+            _IN_FLIGHT,
+            "linger.ms",
+            "batch.size",
+            "delivery.timeout.ms",
+            "max.request.size",
+            "max.block.ms",
+            "fetch.max.bytes",
+            "connections.max.idle.ms",
+            "reconnect.backoff.ms",
+            "reconnect.backoff.max.ms",
+            "retry.backoff.ms",
+            "send.buffer.bytes",
+            "receive.buffer.bytes",
         ),
         assignors={"range": _ALWAYS, "roundrobin": _ALWAYS, "cooperative-sticky": (3, 0)},
     ),
@@ -114,8 +129,13 @@ _ADAPTERS = (
         defaults=replace(IDEMPOTENT, acks="1", idempotence=False, max_in_flight=1),
         idempotent=replace(IDEMPOTENT, max_in_flight=1),
         keys=(
-            *_COMMON_KEYS, "linger.ms", "batch.size", "max.request.size", "fetch.max.bytes",
-            "connections.max.idle.ms", "retry.backoff.ms",
+            *_COMMON_KEYS,
+            "linger.ms",
+            "batch.size",
+            "max.request.size",
+            "fetch.max.bytes",
+            "connections.max.idle.ms",
+            "retry.backoff.ms",
         ),
         assignors={"range": _ALWAYS, "roundrobin": _ALWAYS},
     ),
@@ -130,7 +150,11 @@ _ADAPTERS = (
         defaults=ProducerGuarantees(acks="1", idempotence=False, retries=3, max_in_flight=5),
         idempotent=replace(IDEMPOTENT, retries=3, max_in_flight=1),
         keys=(
-            *_COMMON_KEYS, "retries", _IN_FLIGHT, "linger.ms", "max.request.size",
+            *_COMMON_KEYS,
+            "retries",
+            _IN_FLIGHT,
+            "linger.ms",
+            "max.request.size",
             "socket.connection.setup.timeout.ms",
         ),
         assignors={"range": _ALWAYS, "roundrobin": _ALWAYS, "cooperative-sticky": (1, 60, 1)},
@@ -147,12 +171,22 @@ _ADAPTERS = (
         defaults=IDEMPOTENT,
         idempotent=IDEMPOTENT,
         keys=(
-            *_COMMON_KEYS, "retries", _IN_FLIGHT, "linger.ms", "batch.size", "delivery.timeout.ms",
-            "buffer.memory", "fetch.max.bytes", "retry.backoff.ms", "retry.backoff.max.ms",
+            *_COMMON_KEYS,
+            "retries",
+            _IN_FLIGHT,
+            "linger.ms",
+            "batch.size",
+            "delivery.timeout.ms",
+            "buffer.memory",
+            "fetch.max.bytes",
+            "retry.backoff.ms",
+            "retry.backoff.max.ms",
             "socket.connection.setup.timeout.ms",
         ),
         assignors={
-            "range": _ALWAYS, "roundrobin": _ALWAYS, "cooperative-sticky": _ALWAYS,
+            "range": _ALWAYS,
+            "roundrobin": _ALWAYS,
+            "cooperative-sticky": _ALWAYS,
             "consumer": (1, 22),
         },
         # Only for a group member that is also the producer, which no workload has.
@@ -176,7 +210,11 @@ _ADAPTERS = (
         # KafkaJS's documentation, Transactions.
         idempotence_needs_retries=True,
         keys=(
-            *_COMMON_KEYS, "retries", _IN_FLIGHT, "batch.size", "fetch.max.bytes",
+            *_COMMON_KEYS,
+            "retries",
+            _IN_FLIGHT,
+            "batch.size",
+            "fetch.max.bytes",
             "socket.connection.setup.timeout.ms",
         ),
         assignors={"roundrobin": _ALWAYS},
@@ -184,7 +222,7 @@ _ADAPTERS = (
         awaits_revocation=False,
         codecs=("none", "gzip"),
     ),
-)  # fmt: skip
+)
 ADAPTERS: Mapping[str, Adapter] = {adapter.name: adapter for adapter in _ADAPTERS}
 KEYS_SINCE: Mapping[str, Mapping[str, Version]] = {
     "librdkafka": {

@@ -26,44 +26,62 @@ class ClientFix:
 CLIENT_FIXES = (
     # Pull request 2094 caused both, and 3422 and 2182 fixed them.
     ClientFix(
-        library="sarama", issue="IBM/sarama issue 2619", since="1.31.0", fixed="1.48.0",
+        library="sarama",
+        issue="IBM/sarama issue 2619",
+        since="1.31.0",
+        fixed="1.48.0",
         effect="the producer's retries reorder records",
         anomalies=("app-disorder", "nonmonotonic-send", "int-nonmonotonic-send"),
     ),
     ClientFix(
-        library="sarama", issue="IBM/sarama issue 2175", since="1.31.0", fixed="1.33.0",
+        library="sarama",
+        issue="IBM/sarama issue 2175",
+        since="1.31.0",
+        fixed="1.33.0",
         effect="the producer hangs after a broker's restart",
         anomalies=("app-stuck", "client-stuck"),
     ),
     ClientFix(
-        library="sarama", issue="IBM/sarama pull request 3283", fixed="1.46.1",
+        library="sarama",
+        issue="IBM/sarama pull request 3283",
+        fixed="1.46.1",
         effect="with TLS, a client waits without end for a handshake that gets no response",
         anomalies=("app-stuck", "client-stuck"),
     ),
     # Epoch bumps began in 1.26.2.
     ClientFix(
-        library="sarama", issue="IBM/sarama pull request 3762", since="1.26.2", fixed="1.61.1",
+        library="sarama",
+        issue="IBM/sarama pull request 3762",
+        since="1.26.2",
+        fixed="1.61.1",
         effect="after an epoch bump, an idempotent producer gives two batches the same sequence "
         "number, and the broker acknowledges the second without writing it",
         anomalies=("app-missing", "lost-write"),
     ),
     ClientFix(
-        library="sarama", issue="IBM/sarama commit d7f28492", fixed="1.61.1",
+        library="sarama",
+        issue="IBM/sarama commit d7f28492",
+        fixed="1.61.1",
         effect="a transactional producer fails for good if InitProducerId gets "
         "CONCURRENT_TRANSACTIONS, as it often does just after an abort",
         anomalies=("client-gave-up",),
     ),
     ClientFix(
-        library="librdkafka", issue="librdkafka pull request 4433", since="2.1.0", fixed="2.3.0",
+        library="librdkafka",
+        issue="librdkafka pull request 4433",
+        since="2.1.0",
+        fixed="2.3.0",
         effect="after quick leader changes, a consumer repeats OffsetForLeaderEpoch without end",
         anomalies=("app-stuck", "client-stuck"),
     ),
     ClientFix(
-        library="kafkajs", issue="KafkaJS issue 1303", anomalies=("app-missing",),
+        library="kafkajs",
+        issue="KafkaJS issue 1303",
+        anomalies=("app-missing",),
         effect="after a leader change, send() can resolve without the records of a partition",
         workaround="Check that its result names every partition that had records.",
     ),
-)  # fmt: skip
+)
 _BINDING = re.compile(r"^\S+ \S*rdkafka-|^confluent-kafka-(go|dotnet) ")
 """A binding reports librdkafka's version after its own, or has the same release numbers."""
 _REPORTS_ITSELF_SINCE = {"sarama": (1, 47)}

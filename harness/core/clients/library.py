@@ -24,8 +24,10 @@ CLIENT_COMMAND = "KC_CLIENT_CMD"
 _FIRST_JAVA = (2, 5)
 """The first Java consumer with groupMetadata(), which transactions need (KIP-447)."""
 _PROJECT_FILES = {
-    "python": ("pyproject.toml", "setup.py"), "go": ("go.mod",), "node": ("package.json",),
-}  # fmt: skip
+    "python": ("pyproject.toml", "setup.py"),
+    "go": ("go.mod",),
+    "node": ("package.json",),
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

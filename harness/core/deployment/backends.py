@@ -53,9 +53,14 @@ _ON_KUBERNETES = {
 _ELSEWHERE = dict.fromkeys(("manages_pods", "has_operator"), "needs --kubernetes")
 
 COMPOSE = Backend(
-    engine="docker", place="in Docker", owns_cluster=True, sees_nodes=True, signals_jvms=True,
-    has_agent=True, reaches_nodes=True,
-)  # fmt: skip
+    engine="docker",
+    place="in Docker",
+    owns_cluster=True,
+    sees_nodes=True,
+    signals_jvms=True,
+    has_agent=True,
+    reaches_nodes=True,
+)
 BUILT_IN = replace(COMPOSE, builds_brokers=True)
 OUTSIDE = Backend(engine="outside", place="outside Docker")
 
@@ -69,7 +74,11 @@ def backend_of(*, has_bootstrap: bool, has_compose_brokers: bool) -> Backend:
 def backend_of_pods(facts: PodFacts | None, *, has_agent: bool) -> Backend:
     facts = facts or PodFacts()
     return Backend(
-        engine="kubernetes", place="on Kubernetes", sees_nodes=True, manages_pods=True,
-        signals_jvms=has_agent or facts.takes_signals, has_agent=has_agent,
+        engine="kubernetes",
+        place="on Kubernetes",
+        sees_nodes=True,
+        manages_pods=True,
+        signals_jvms=has_agent or facts.takes_signals,
+        has_agent=has_agent,
         has_operator=facts.has_operator,
-    )  # fmt: skip
+    )

@@ -21,10 +21,12 @@ def cluster_to_start(scenario: Scenario) -> ClusterSpec:
         services = (each for each in app.programs if each.service)
         first, *others = sorted(services, key=lambda each: not each.endpoint)
         cluster = replace(
-            cluster, app_service=first.service, app_instances=first.instances,
+            cluster,
+            app_service=first.service,
+            app_instances=first.instances,
             app_endpoint=first.endpoint and first.endpoint.partition(":")[0],
             other_stages=tuple((str(each.service), each.instances) for each in others),
-        )  # fmt: skip
+        )
     if app and cluster.compose and (setup := workload_hooks(scenario.workload).app_setup_plan):
         entered = (name for command in setup.commands.values() for name in exec_targets(command))
         hosts = (app.registry_host, urlsplit(setup.feed_url or "").hostname, *entered)

@@ -32,8 +32,12 @@ DEFAULT_AGENT_NAMESPACE = "kafka-chaos"
 NAME_PREFIX = "kafka-chaos-"
 """Every topic and group of a run on a cluster that it did not create begins with this."""
 KUBERNETES_FIELDS = (
-    "kubernetes", "kube_context", "allow_other_topics", "agent_image", "agent_namespace",
-)  # fmt: skip
+    "kubernetes",
+    "kube_context",
+    "allow_other_topics",
+    "agent_image",
+    "agent_namespace",
+)
 _KUBERNETES_NAME = r"[a-z0-9]([a-z0-9.-]*[a-z0-9])?"
 KRAFT_VERSION = "kraft.version"
 """The feature whose level 1 makes the quorum dynamic (KIP-853)."""

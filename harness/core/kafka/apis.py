@@ -29,15 +29,32 @@ API_NAMES = tuple(
 """Indexed by API key."""
 
 BETWEEN_BROKERS = frozenset(
-    {"WriteTxnMarkers", "OffsetForLeaderEpoch", "LeaderAndIsr", "StopReplica", "UpdateMetadata",
-     "ControlledShutdown"}
-)  # fmt: skip
+    {
+        "WriteTxnMarkers",
+        "OffsetForLeaderEpoch",
+        "LeaderAndIsr",
+        "StopReplica",
+        "UpdateMetadata",
+        "ControlledShutdown",
+    }
+)
 """The APIs that are mainly sent to the replication listener."""
 TO_CONTROLLERS = frozenset(
-    {"AlterPartition", "AllocateProducerIds", "AssignReplicasToDirs", "BeginQuorumEpoch",
-     "BrokerHeartbeat", "BrokerRegistration", "ControllerRegistration", "EndQuorumEpoch",
-     "Envelope", "FetchSnapshot", "UpdateRaftVoter", "Vote"}
-)  # fmt: skip
+    {
+        "AlterPartition",
+        "AllocateProducerIds",
+        "AssignReplicasToDirs",
+        "BeginQuorumEpoch",
+        "BrokerHeartbeat",
+        "BrokerRegistration",
+        "ControllerRegistration",
+        "EndQuorumEpoch",
+        "Envelope",
+        "FetchSnapshot",
+        "UpdateRaftVoter",
+        "Vote",
+    }
+)
 """The APIs that only a controller receives."""
 
 

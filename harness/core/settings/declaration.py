@@ -7,9 +7,17 @@ from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints
 
 Syntax = Literal[
-    "text", "duration", "durations", "pairs", "names", "files", "list", "faults", "targets",
+    "text",
+    "duration",
+    "durations",
+    "pairs",
+    "names",
+    "files",
+    "list",
+    "faults",
+    "targets",
     "patterns",
-]  # fmt: skip
+]
 """How a value is written. `pairs`, `names` and `files` repeat their flag, and `list` has commas."""
 CALLS = ("faults", "targets", "patterns")
 LIST_MARK = ",…"
@@ -19,9 +27,14 @@ _hints = cache(get_type_hints)
 
 
 def setting(
-    default: object, help: str, metavar: str | None = None, *, name: str = "",
-    syntax: Syntax | None = None, may_be_zero: bool = False,
-) -> Any:  # fmt: skip  # noqa: ANN401 (a field)
+    default: object,
+    help: str,
+    metavar: str | None = None,
+    *,
+    name: str = "",
+    syntax: Syntax | None = None,
+    may_be_zero: bool = False,
+) -> Any:  # noqa: ANN401 (a field)
     """Return a dataclass field that is a setting. A subclass may give the field another default.
 
     Args:
@@ -34,9 +47,12 @@ def setting(
         may_be_zero: the duration `0s` turns off what a scenario has turned on.
     """
     declared = {
-        "help": help, "metavar": metavar, "name": name, "syntax": syntax,
+        "help": help,
+        "metavar": metavar,
+        "name": name,
+        "syntax": syntax,
         "may_be_zero": may_be_zero,
-    }  # fmt: skip
+    }
     return dataclasses.field(default=default, metadata={"setting": declared})
 
 

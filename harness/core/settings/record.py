@@ -208,9 +208,12 @@ def all_settings() -> dict[Setting, str]:
     Raises ValueError if two share a name or a field, which is a programming error.
     """
     owners = (
-        (ClusterSpec, "cluster"), (Contract, "contract"), (Mix, "faults"), (Scenario, "faults"),
+        (ClusterSpec, "cluster"),
+        (Contract, "contract"),
+        (Mix, "faults"),
+        (Scenario, "faults"),
         (RunSettings, ""),
-    )  # fmt: skip
+    )
     sections = {each: name for kind, name in owners for each in settings_in(kind).values()}
     for each, users in workloads_by_setting().items():
         for other in sections:

@@ -43,5 +43,7 @@ def _warn_of_near_misses(owner: type, declared: type) -> None:
             if similar and not name.startswith("_"):
                 log.warning(
                     "kafka-chaos does not use %s.%s. Did you mean %s?",
-                    base.__qualname__, name, similar[0],
-                )  # fmt: skip
+                    base.__qualname__,
+                    name,
+                    similar[0],
+                )

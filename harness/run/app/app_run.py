@@ -99,9 +99,11 @@ class AppRun(ScenarioRun):
             context.forks = Forks(producers_apart=True)
             context.at_end.append(context.forks.close)
             lanes = Lanes(
-                scenario=scenario, spec=self.spec, context=context,
+                scenario=scenario,
+                spec=self.spec,
+                context=context,
                 run_of=lambda own, lane: AppRun(own, self.spec, lane),
-            )  # fmt: skip
+            )
             ended, board = lanes.try_cases(), lanes.board
         app = Pipeline(self.spec, setup, context, scenario.duration_s, lane.number if lane else 0)
         if ended:

@@ -147,9 +147,13 @@ class Attempts:
         self.last_id += is_further
         tried.faults.append(str(self.last_id if is_further else tried.number))
         header = Header(
-            fault_id=tried.faults[-1], fault=fault, target=tried.label, at_s=0,
-            hold_s=tried.step.hold_s, stage=tried.app.spec.name,
-        )  # fmt: skip
+            fault_id=tried.faults[-1],
+            fault=fault,
+            target=tried.label,
+            at_s=0,
+            hold_s=tried.step.hold_s,
+            stage=tried.app.spec.name,
+        )
         is_known = tried.case.is_first and is_further
         if not (is_known or any(facts[PART] == part for facts in tried.facts)):
             yield Report([self.announce(tried, part)])
@@ -212,11 +216,18 @@ class Attempts:
         injected = {each: each.traffic() for each in others}
         hits = fault_hooks(fault).hits
         attempt = Attempt(
-            app=app, cluster=self.cluster, victims=victims, part=part, members=members,
-            before=before, injected=app.traffic(), details=active.evidence.details,
-            injection_s=(self.now_ns() - begin_ns) / 1e9, now_ns=self.now_ns,
+            app=app,
+            cluster=self.cluster,
+            victims=victims,
+            part=part,
+            members=members,
+            before=before,
+            injected=app.traffic(),
+            details=active.evidence.details,
+            injection_s=(self.now_ns() - begin_ns) / 1e9,
+            now_ns=self.now_ns,
             hits=partial(hits, active.cluster, victims) if hits else tuple,
-        )  # fmt: skip
+        )
         observed = yield from self._hold(tried, attempt, has_hits=hits is not None)
         served = [
             each

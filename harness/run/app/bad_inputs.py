@@ -57,10 +57,14 @@ def send_bad_inputs(kind: BadInput, spec: AppSpec, access: Access, render: Rende
                 content, key, headers = unsent.value, unsent.key, dict(unsent.headers)
                 partition = render.partition_of(key, value, spec.partitions)
             producer.produce(
-                spec.input, _MALFORMED if kind == "malformed" else content, key, partition,
+                spec.input,
+                _MALFORMED if kind == "malformed" else content,
+                key,
+                partition,
                 headers=[*headers.items(), (BAD_INPUT_HEADER, kind.encode())],
-                timestamp=model.timestamp()[1], on_delivery=on_delivery,
-            )  # fmt: skip
+                timestamp=model.timestamp()[1],
+                on_delivery=on_delivery,
+            )
         producer.flush(_REQUEST_S)
         if own:
             producer.abort_transaction(_REQUEST_S)

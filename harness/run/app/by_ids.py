@@ -63,9 +63,12 @@ class ByIds:
                 "data, give the topic a template without an id. For a join by id, use --app-joined."
             )
         self._control = observe_control(
-            app.spec, self.ledger, app.stop, await_past=self.recovery.catch_up,
+            app.spec,
+            self.ledger,
+            app.stop,
+            await_past=self.recovery.catch_up,
             count_lost=self._count_lost,
-        )  # fmt: skip
+        )
         if app.spec.guarantee == "exactly-once":
             self.check_placement()
         return self._control
@@ -151,6 +154,9 @@ class ByIds:
         while is_changing and time.monotonic() < end_s:
             self._missing = count()
             is_changing = self._missing > 0 and occurs(
-                has_changed, timeout_s=_STRAGGLER_S + ledger.latency_s, interval_s=_POLL_S,
-                stop=self.app.stop, what="late outputs",
-            )  # fmt: skip
+                has_changed,
+                timeout_s=_STRAGGLER_S + ledger.latency_s,
+                interval_s=_POLL_S,
+                stop=self.app.stop,
+                what="late outputs",
+            )

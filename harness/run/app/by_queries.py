@@ -89,9 +89,11 @@ class ByQueries:
         differences = self._differences(from_ns)
         rows = differences.rows[:1] if symptom.anomaly == RESULT else ()
         symptom = replace(
-            symptom, kind=rows[0]["kind"] if rows else symptom.kind,
-            is_overwritten=self.results.is_overwritten, is_reset=differences.is_reset,
-        )  # fmt: skip
+            symptom,
+            kind=rows[0]["kind"] if rows else symptom.kind,
+            is_overwritten=self.results.is_overwritten,
+            is_reset=differences.is_reset,
+        )
         return symptom, list(row_lines(rows))
 
     def end_load(self) -> None:

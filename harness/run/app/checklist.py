@@ -70,9 +70,14 @@ class ChecklistRun:
         self.first = next((each for each in self._cases if each.case.is_first), None)
         self.shortcut = ""
         self.attempts = Attempts(
-            path=path, cluster=context.cluster, seed=context.seed, now_ns=now_ns,
-            last_id=len(steps), announce=self._announcement, await_cluster=self._await_cluster,
-        )  # fmt: skip
+            path=path,
+            cluster=context.cluster,
+            seed=context.seed,
+            now_ns=now_ns,
+            last_id=len(steps),
+            announce=self._announcement,
+            await_cluster=self._await_cluster,
+        )
         self._now_ns, self._pace, self._began_ns = now_ns, Pace(), 0
         self._pending = sorted(self._cases, key=lambda c: self._turn(c.case.name))
 
@@ -108,26 +113,38 @@ class ChecklistRun:
             else [p for p in tried.parts if p]
         )
         line = AppCase(
-            time_ns=self._now_ns(), name=case.name, outcome=result[0], reason=result[1],
+            time_ns=self._now_ns(),
+            name=case.name,
+            outcome=result[0],
+            reason=result[1],
             what=f"{case.what} ({', '.join(named)})" if named else case.what,
-            faults=tuple(tried.faults), from_ns=suspicion.from_ns, suspected=suspected or None,
-            need=case.need, parts=tuple(tried.parts) if case.need else None,
+            faults=tuple(tried.faults),
+            from_ns=suspicion.from_ns,
+            suspected=suspected or None,
+            need=case.need,
+            parts=tuple(tried.parts) if case.need else None,
             observed=tried.observed if case.need else None,
             is_imitated=(bool(tried.faults) and _is_imitation(case)) or None,
-            lane=None if self._lane else self._board.lanes.get(case.name), stage=tried.stage,
-        )  # fmt: skip
+            lane=None if self._lane else self._board.lanes.get(case.name),
+            stage=tried.stage,
+        )
         if self._lane:
             yield from self._share(line)
             return
         yield Report(suspicion.lines(case, tried.label, until_ns) if suspected else (), line)
         if suspected and app.spec.fails_fast and (self._pending or self._schedule.rest):
             # If the missing inputs were only late, the checklist continues.
-            is_late = set(suspected) == {"app-missing"} and not suspicion.vanished() and (
-                yield Wait(
-                    lambda: not suspicion.counts(until_ns), app.spec.stuck_after_s,
-                    "the missing inputs, before --fail-fast skips the other cases",
+            is_late = (
+                set(suspected) == {"app-missing"}
+                and not suspicion.vanished()
+                and (
+                    yield Wait(
+                        lambda: not suspicion.counts(until_ns),
+                        app.spec.stuck_after_s,
+                        "the missing inputs, before --fail-fast skips the other cases",
+                    )
                 )
-            )  # fmt: skip
+            )
             if not is_late:
                 self.shortcut = FAIL_FAST
                 yield Report(reason=f"--fail-fast skipped the cases after {tried.label}.")

@@ -72,9 +72,11 @@ def observe_control(
         ledger.require(spec.stated_rule)
     # A whole output may lag, as that of a relay does, for as long as the program may be still.
     if is_past and occurs(
-        lambda: all(ledger.processed_since(until_ns)), timeout_s=spec.stuck_after_s, stop=stop,
+        lambda: all(ledger.processed_since(until_ns)),
+        timeout_s=spec.stuck_after_s,
+        stop=stop,
         what="every required output to get past the baseline",
-    ):  # fmt: skip
+    ):
         _settle(spec, ledger, inputs.values(), stop)
     rule = spec.stated_rule or spec.inferred_rule({each.route for each in inputs.values()})
     ledger.require(rule or (spec.outputs,))
@@ -88,9 +90,12 @@ def observe_control(
     repeated = sum(each.is_repeated for each in inputs.values())
     is_repeating = repeated and is_complete and spec.guarantee != "at-least-once"
     baseline = AppBaseline(
-        time_ns=time.monotonic_ns(), from_ns=from_ns, until_ns=until_ns, rule=rule or (),
+        time_ns=time.monotonic_ns(),
+        from_ns=from_ns,
+        until_ns=until_ns,
+        rule=rule or (),
         failure="app-missing" if lost else "app-duplicate" if is_repeating else None,
-    )  # fmt: skip
+    )
     return Control(baseline=baseline, total=len(inputs), lost=lost, repeated=repeated)
 
 
@@ -128,6 +133,8 @@ def _settle(
     # A user who has raised the limit expects long delays.
     is_raised = spec.stuck_after_s > STUCK_AFTER_S
     occurs(
-        is_settled, timeout_s=spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S),
-        stop=stop, what="the inputs of the baseline to reach all of their outputs",
-    )  # fmt: skip
+        is_settled,
+        timeout_s=spec.stuck_after_s if is_raised else min(spec.stuck_after_s, LOST_S),
+        stop=stop,
+        what="the inputs of the baseline to reach all of their outputs",
+    )

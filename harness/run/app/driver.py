@@ -68,9 +68,15 @@ def run_checklist(
             start(Watcher("removal of dead members", DeadMembers(stage).remove, every_s=0.3))
         driver = Driver(app, context, injector, lane.say if lane else context.progress.say)
         checklist = ChecklistRun(
-            scenario, schedule, steps, app, context, time.monotonic_ns, board,
+            scenario,
+            schedule,
+            steps,
+            app,
+            context,
+            time.monotonic_ns,
+            board,
             lane.number if lane else 0,
-        )  # fmt: skip
+        )
         with context.phase("steady", STARTING), _as_copy(lane, startup, checklist):
             start_with_first_case(scenario, checklist, startup, driver.run)
         start(Watcher("watch of the clients", check_clients, every_s=1.0))

@@ -93,9 +93,11 @@ def _await_input(app: AppSession) -> bool:
     ledger, spec = app.ledger, app.spec
     before, limit_s = ledger.acknowledged, spec.ready_within_s / (3 if spec.queries else 1)
     return occurs(
-        lambda: ledger.acknowledged > before, timeout_s=limit_s, stop=app.stop,
+        lambda: ledger.acknowledged > before,
+        timeout_s=limit_s,
+        stop=app.stop,
         what=f"new inputs of {spec.title}",
-    )  # fmt: skip
+    )
 
 
 def _await_work(startup: Startup, app: AppSession, gate: ProxyRule) -> bool:

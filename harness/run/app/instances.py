@@ -195,10 +195,14 @@ class InstanceSet:
             slot.exit_code = code
             self._record(
                 InstanceChange(
-                    event="exited", time_ns=time.monotonic_ns(), instance=number, exit_code=code,
-                    is_expected=slot.is_held, crash=crash or None,
+                    event="exited",
+                    time_ns=time.monotonic_ns(),
+                    instance=number,
+                    exit_code=code,
+                    is_expected=slot.is_held,
+                    crash=crash or None,
                 )
-            )  # fmt: skip
+            )
         return slot.exited_s is not None
 
     def _crash(self, number: int, code: int) -> str:

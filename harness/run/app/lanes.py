@@ -161,9 +161,10 @@ class Lanes(ClusterPool):
     def _cluster(self) -> ClusterSpec:
         cluster = self.context.cluster
         return ClusterSpec(
-            kafka=cluster.spec.unpatched_kafka, brokers=len(cluster.brokers),
+            kafka=cluster.spec.unpatched_kafka,
+            brokers=len(cluster.brokers),
             bootstrap=cluster.access.bootstrap,
-        )  # fmt: skip
+        )
 
     def _count(self, first: Future[None]) -> int:
         if self.spec.lanes != AUTO_LANES:
@@ -192,10 +193,14 @@ class Lanes(ClusterPool):
     def _run(self, scenario: Scenario, number: int) -> None:
         context, lane = self.context, Lane(number=number, lanes=self)
         runner = Runner(
-            run=self.run_of(scenario, lane), seed=context.seed, stop=self.stop, pool=self,
-            store=context.run_dir.path / LANES, folder=Path(str(number)),
+            run=self.run_of(scenario, lane),
+            seed=context.seed,
+            stop=self.stop,
+            pool=self,
+            store=context.run_dir.path / LANES,
+            folder=Path(str(number)),
             deadline_s=context.deadline_s,
-        )  # fmt: skip
+        )
         try:
             problems = read_info(runner.execute()).reasons
         except KafkaChaosError as error:

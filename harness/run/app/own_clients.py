@@ -69,8 +69,10 @@ class OwnClients:
         if self.spec.input != FEED:
             occurs(
                 lambda: all(each.counts.get("ok") or each.failure() for each in self.producers),
-                timeout_s=_FIRST_INPUTS_S, stop=self.context.stop, what="the first inputs",
-            )  # fmt: skip
+                timeout_s=_FIRST_INPUTS_S,
+                stop=self.context.stop,
+                what="the first inputs",
+            )
 
     def start_others(self, clients: Sequence[ClientSpec]) -> None:
         others = self._start([each for each in clients if each.role != "producer"])
@@ -93,8 +95,10 @@ class OwnClients:
         since_s = time.monotonic()
         return DUMP in self.spec.outputs and occurs(
             lambda: self.dump.get("dump_began_s", 0) > since_s and not self.dump["problem"],
-            timeout_s=_DUMP_S, stop=stop, what="another dump",
-        )  # fmt: skip
+            timeout_s=_DUMP_S,
+            stop=stop,
+            what="another dump",
+        )
 
     def replace_stopped(self) -> None:
         """Call this about once a second."""
@@ -115,9 +119,17 @@ class OwnClients:
 
         counts = map(self.context.cluster.partition_count, ends)
         is_complete = [len(own) for own in ends.values()] == list(counts)
-        return ends if is_complete and occurs(
-            is_confirmed, timeout_s=_CURRENT_S, stop=self.context.stop, what="the run's own clients"
-        ) else None  # fmt: skip
+        return (
+            ends
+            if is_complete
+            and occurs(
+                is_confirmed,
+                timeout_s=_CURRENT_S,
+                stop=self.context.stop,
+                what="the run's own clients",
+            )
+            else None
+        )
 
     def _has_stopped(self, client: ClientProcess) -> bool:
         counts = client.counts

@@ -74,10 +74,15 @@ class Pipeline:
         self.throttle = Throttle(spec, self.ledger)
         self.recovery = PathRecovery()
         self.clients = OwnClients(
-            spec=spec, context=context, admin=Admin(access), follow=self._follow_files,
-            formats=formats, throttle=self.throttle, settings={"variables": around.variables},
+            spec=spec,
+            context=context,
+            admin=Admin(access),
+            follow=self._follow_files,
+            formats=formats,
+            throttle=self.throttle,
+            settings={"variables": around.variables},
             record=self.record,
-        )  # fmt: skip
+        )
         # The requests of --app-setup are not those of a program.
         for program in spec.programs:
             stage = AppSession(program, self, context, _OVERRUN * duration_s + _OVERRUN_S)
@@ -104,15 +109,26 @@ class Pipeline:
     def _choose_matching(self) -> Matching:
         if not isinstance(self.ledger, ProgressLedger):
             return ByIds(
-                app=self, ledger=self.ledger, recovery=self.recovery, catch_up=self.catch_up,
-                may_get_again=self._may_get_again, find_pending=self._find_pending,
-                record=self.record, check_placement=self._check_placement,
-            )  # fmt: skip
+                app=self,
+                ledger=self.ledger,
+                recovery=self.recovery,
+                catch_up=self.catch_up,
+                may_get_again=self._may_get_again,
+                find_pending=self._find_pending,
+                record=self.record,
+                check_placement=self._check_placement,
+            )
         results = ResultWatch(
-            app=self, context=self._context, formats=self.clients.formats, ledger=self.ledger,
-            recovery=self.recovery, throttle=self.throttle, endpoint=self.around.endpoint,
-            record=self.record, dump_problem=lambda: self.clients.dump.get("problem", ""),
-        )  # fmt: skip
+            app=self,
+            context=self._context,
+            formats=self.clients.formats,
+            ledger=self.ledger,
+            recovery=self.recovery,
+            throttle=self.throttle,
+            endpoint=self.around.endpoint,
+            record=self.record,
+            dump_problem=lambda: self.clients.dump.get("problem", ""),
+        )
         self._context.at_end.append(results.close)
         return ByQueries(
             results=results, follow_reads=self.follow_reads, check_placement=self._check_placement

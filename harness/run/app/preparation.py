@@ -43,9 +43,11 @@ def run_setup(text: str, variables: Mapping[str, str], file: Path, context: RunC
         )
     with closing(command):
         has_ended = occurs(
-            lambda: command.process.poll() is not None, timeout_s=_SETUP_S, stop=context.stop,
+            lambda: command.process.poll() is not None,
+            timeout_s=_SETUP_S,
+            stop=context.stop,
             what="the setup command",
-        )  # fmt: skip
+        )
     log.drain()
     if (status := command.process.returncode) and not context.stop.is_set():
         problem = f"exited with {status}" if has_ended else f"did not end within {_SETUP_S:g} s"
@@ -151,18 +153,23 @@ def create_internal_topics(context: RunContext) -> None:
     def has_coordinator(key_type: int) -> bool:
         with suppress(OSError):
             coordinator_socket(
-                "kafka-chaos", key_type, addresses=addresses, security=security,
+                "kafka-chaos",
+                key_type,
+                addresses=addresses,
+                security=security,
                 timeout_s=_COORDINATOR_S,
-            ).close()  # fmt: skip
+            ).close()
             return True
         return False
 
     # The brokers of a Compose file may be too few for the topic of the transactions.
     types = (GROUP,) if cluster.spec.has_compose_brokers else (GROUP, TRANSACTION)
     occurs(
-        lambda: all([has_coordinator(each) for each in types]), timeout_s=_COORDINATOR_S,
-        stop=context.stop, what="Kafka's internal topics",
-    )  # fmt: skip
+        lambda: all([has_coordinator(each) for each in types]),
+        timeout_s=_COORDINATOR_S,
+        stop=context.stop,
+        what="Kafka's internal topics",
+    )
 
 
 def write_reference_data(spec: AppSpec, formats: AppFormats, context: RunContext) -> None:

@@ -76,9 +76,11 @@ def _works_without(
             app.instances.signal(number, "SIGSTOP")
         frozen_ns = time.monotonic_ns() + _SIGNAL_NS
         has_worked = occurs(
-            lambda: of_partitions(app.processed_since(frozen_ns)), timeout_s=limit_s,
-            stop=app.stop, what="outputs while instances are frozen",
-        )  # fmt: skip
+            lambda: of_partitions(app.processed_since(frozen_ns)),
+            timeout_s=limit_s,
+            stop=app.stop,
+            what="outputs while instances are frozen",
+        )
         states = {app.instances.state(number) for number in numbers}
         return has_worked and states == {"paused"}
     finally:

@@ -167,10 +167,12 @@ class Recovery:
             still_s = (now_ns - min(due_ns.values())) / 1e9
         self.rhythm.forget()
         hang = AppHang(
-            time_ns=now_ns, still_s=round(still_s, 1), is_uncommitted=is_uncommitted or None,
+            time_ns=now_ns,
+            still_s=round(still_s, 1),
+            is_uncommitted=is_uncommitted or None,
             partitions=None if idle is None else tuple(f"{topic}-{n}" for topic, n in idle),
             ends=ends,
-        )  # fmt: skip
+        )
         if (lacking_s := self.members.lacking_s()) is not None:
             hang = AppHang(time_ns=now_ns, still_s=round(lacking_s, 1), left=self.members.group)
         self.members.forget()
@@ -234,9 +236,11 @@ class Recovery:
         wait.exits = len(self.instances.unexpected_exits)
         try:
             occurs(
-                take_step, timeout_s=math.inf, stop=self.app.stop,
+                take_step,
+                timeout_s=math.inf,
+                stop=self.app.stop,
                 what="the program to catch up and commit in every partition",
-            )  # fmt: skip
+            )
         finally:
             self.throttle.follow_backlog()
         return result
@@ -265,11 +269,14 @@ class Recovery:
             )
         is_looping = len(instances.unexpected_exits) - wait.exits > _EXITS * spec.instances
         return Seen(
-            is_recovered=False, silent_s=silent_s, limit_s=limit_s, has_worked=has_worked,
+            is_recovered=False,
+            silent_s=silent_s,
+            limit_s=limit_s,
+            has_worked=has_worked,
             awaits_key=ledger.awaits_key(wait.acknowledged_ns, still_s),
             is_starting=instances.since_start_s() < still_s or self._timeout_s() > 0,
             is_failing=is_looping or not all(ledger.active_since(0)),
-        )  # fmt: skip
+        )
 
     def _timeout_s(self) -> float:
         """Return how much longer Kafka may wait for a dead instance's session or transaction."""

@@ -260,9 +260,11 @@ class ResultWatch:
         is_over = self.compared.time_ns > due_ns and not self.compared.problems
         outcome: Outcome = "quiet" if self.latest.count else "caught-up"
         return AppAwaited(
-            time_ns=time.monotonic_ns(), due_ns=due_ns, still_s=self.compared.still_s,
+            time_ns=time.monotonic_ns(),
+            due_ns=due_ns,
+            still_s=self.compared.still_s,
             outcome=outcome if is_over else "unfinished",
-        )  # fmt: skip
+        )
 
     def _open_tables(self, names: tuple[str, ...]) -> None:
         self._readings += 1
@@ -333,10 +335,12 @@ class ResultWatch:
 
         def compare(starts: Mapping[str, Mapping[int, int]]) -> None:
             self.compared = AppCompared(
-                time_ns=time.monotonic_ns(), tables={n: t.cut() for n, t in self._tables.items()},
-                closing_ms=self._closing_ms, problems=problems,
+                time_ns=time.monotonic_ns(),
+                tables={n: t.cut() for n, t in self._tables.items()},
+                closing_ms=self._closing_ms,
+                problems=problems,
                 is_of_start=self._is_of_start or None,
-            ).from_on(starts)  # fmt: skip
+            ).from_on(starts)
             cuts = self.compared.tables
             # The rows of a dump change in place.
             if is_next or cuts != before.tables or DUMP in cuts or starts is not self._starts:
@@ -356,9 +360,12 @@ class ResultWatch:
     def _request(self) -> Request:
         folder = str(self.context.run_dir.path.resolve())
         return Request(
-            folder=folder, spec=self.app.spec, compared=self.compared, control=self._control,
+            folder=folder,
+            spec=self.app.spec,
+            compared=self.compared,
+            control=self._control,
             readings=self._readings,
-        )  # fmt: skip
+        )
 
     def _read(self, name: str) -> str:
         """Bring a table up to date; return why it is incomplete, or ""."""

@@ -76,15 +76,25 @@ class AppSession:
         self.evictions = Evictions(access, self.record)
         self._groups = Groups(spec, access, admin, self.commits, self.traffic)
         self.members = MemberWatch(
-            lambda group: self._groups.describe(group).members, self._groups.reading,
-            lambda: self.instances.count_older(self._join_s), spec.instances,
+            lambda group: self._groups.describe(group).members,
+            self._groups.reading,
+            lambda: self.instances.count_older(self._join_s),
+            spec.instances,
             self._has_silent_instance,
-        )  # fmt: skip
+        )
         self.recovery = Recovery(
-            app=self, instances=self.instances, ledger=self.ledger, throttle=path.throttle,
-            rhythm=self.commits.rhythm, members=self.members, clients=path.clients,
-            can_judge=self._can_judge, record=self.record, say=self.say, hangs=path.recovery.hangs,
-        )  # fmt: skip
+            app=self,
+            instances=self.instances,
+            ledger=self.ledger,
+            throttle=path.throttle,
+            rhythm=self.commits.rhythm,
+            members=self.members,
+            clients=path.clients,
+            can_judge=self._can_judge,
+            record=self.record,
+            say=self.say,
+            hangs=path.recovery.hangs,
+        )
         self.watchers = [
             self.instances.watcher,
             Watcher("watch of the program's offsets", self._sample_commits, every_s=1.0),

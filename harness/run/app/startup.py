@@ -97,10 +97,12 @@ class Startup:
         if path.matching.waits_for_reads and not path.ledger.arrived:
             self.await_first_output(path.stages, lambda app: app.reads.has_begun())
             occurs(
-                lambda: all([app.reads.is_settled() for app in path.stages]), timeout_s=_DIVISION_S,
-                interval_s=_POLL_S, stop=path.stop,
+                lambda: all([app.reads.is_settled() for app in path.stages]),
+                timeout_s=_DIVISION_S,
+                interval_s=_POLL_S,
+                stop=path.stop,
                 what="the program's instances to divide the partitions",
-            )  # fmt: skip
+            )
         if path.matching.waits_for_reads:
             self.start_producers()
             path.pause_inputs(is_paused=False)
@@ -125,9 +127,11 @@ class Startup:
         """
         path, context = self.path, self.context
         occurs(
-            path.ledger.has_begun_everywhere, timeout_s=_ALL_PARTITIONS_S, stop=context.stop,
+            path.ledger.has_begun_everywhere,
+            timeout_s=_ALL_PARTITIONS_S,
+            stop=context.stop,
             what="the program to process every partition",
-        )  # fmt: skip
+        )
         self.mark_ready()
         for app in path.stages:
             output = app.runtime.last_output(0).decode(errors="replace")
@@ -178,9 +182,12 @@ class Startup:
 
         pause(_AUTO_COMMIT_S * sends_both, app.stop)
         occurs(
-            is_known, timeout_s=4 * limit_s, interval_s=_POLL_S, stop=app.stop,
+            is_known,
+            timeout_s=4 * limit_s,
+            interval_s=_POLL_S,
+            stop=app.stop,
             what=f"two commits of {app.spec.title}, to measure their interval",
-        )  # fmt: skip
+        )
         after, earlier = app.traffic().requests, dict(calm.requests)
         earlier |= {"OffsetCommit": before.requests["OffsetCommit"]} if sends_both else {}
         app.regular_apis = tuple(
@@ -220,9 +227,12 @@ class Startup:
             return bool(app.ledger.arrived) or has_failed or unless()
 
         occurs(
-            is_decided, timeout_s=app.spec.ready_within_s, stop=context.stop,
-            interval_s=_POLL_S, what=f"the first input to reach the output of {app.spec.title}",
-        )  # fmt: skip
+            is_decided,
+            timeout_s=app.spec.ready_within_s,
+            stop=context.stop,
+            interval_s=_POLL_S,
+            what=f"the first input to reach the output of {app.spec.title}",
+        )
         if not (app.ledger.arrived or context.stop.is_set() or unless()):
             lines = self._why_no_output(app, time.monotonic() - begin_s)
             raise UsageError(app.named("\n".join(lines)))

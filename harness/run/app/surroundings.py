@@ -203,9 +203,14 @@ class Surroundings:
         records = (each.record for each in setup.formats.inputs.values())
         words = re.findall(r"\w+", " ".join([queries.actual or "", *records]).lower())
         endpoint = RecordingEndpoint(
-            address, setup.endpoint_response, log, container, finder,
-            compares_bodies=queries.actual is not None, data_names=frozenset(words),
-        )  # fmt: skip
+            address,
+            setup.endpoint_response,
+            log,
+            container,
+            finder,
+            compares_bodies=queries.actual is not None,
+            data_names=frozenset(words),
+        )
         context.at_end.append(endpoint.close)
         self.variables |= {"APP_ENDPOINT_URL": endpoint.url, "APP_ENDPOINT_LOG": str(log)}
         return endpoint

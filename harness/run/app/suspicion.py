@@ -40,13 +40,16 @@ class Suspicion:
         app, counts, lines = self._app, self.counts(until_ns), []
         for anomaly, kind in (each for each in _EFFECTS if counts[each]):
             symptom = Symptom(
-                anomaly=anomaly, kind=kind, spec=app.spec, profile=app.stages[0].traffic().profile,
+                anomaly=anomaly,
+                kind=kind,
+                spec=app.spec,
+                profile=app.stages[0].traffic().profile,
                 own_stop="restart" if counts["app-stuck", "hung"] else "",
                 has_hung=bool(counts["app-stuck", "hung"]),
                 is_uncommitted=any(hang.is_uncommitted for hang in app.recovery.hangs[-1:]),
                 has_left=any(hang.left for hang in app.recovery.hangs[-1:]),
                 reads_from_start=bool(app.ledger.read_from_start),
-            )  # fmt: skip
+            )
             symptom, rows = app.matching.explained(symptom, self.from_ns, until_ns)
             effect = _EFFECTS[anomaly, kind].format(counts[anomaly, kind])
             lines.append(f"case {label} has probably failed (unconfirmed); {effect}")

@@ -47,10 +47,15 @@ class Table:
     def cut(self) -> TableCut:
         (key, window), columns = self.columns.layouts[0], self.columns
         return TableCut(
-            rows=self._rows - self._unknown, unknown=self._unknown, ends=dict(self._ends), key=key,
-            window=window, value=columns.value, fields=columns.fields,
+            rows=self._rows - self._unknown,
+            unknown=self._unknown,
+            ends=dict(self._ends),
+            key=key,
+            window=window,
+            value=columns.value,
+            fields=columns.fields,
             without_fields=columns.without_fields,
-        )  # fmt: skip
+        )
 
     def row(
         self, key: bytes | None, value: decoding.Decoded | None, ids: Iterable[int] = ()

@@ -35,12 +35,18 @@ class TrafficWatch:
     ) -> None:
         self._cluster, self._admin, self._limit_s = cluster, admin, limit_s
         self._topic_ids: dict[str, str | None] = {}
-        self.routes = None if cluster.entrance else ProgramRoutes(
-            ports=_ports(cluster, admin),
-            addresses=tuple(addresses),
-            own_prefix=client_prefix(run_id),
-            other_addresses=tuple(a for n in cluster.nodes for a in cluster.layout_of(n).addresses),
-        )  # fmt: skip
+        self.routes = (
+            None
+            if cluster.entrance
+            else ProgramRoutes(
+                ports=_ports(cluster, admin),
+                addresses=tuple(addresses),
+                own_prefix=client_prefix(run_id),
+                other_addresses=tuple(
+                    a for n in cluster.nodes for a in cluster.layout_of(n).addresses
+                ),
+            )
+        )
         self._rule = self._armed({"effect": "watch"})
         self._latest = Traffic(profile=AppProfile())
 

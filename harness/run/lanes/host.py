@@ -66,9 +66,13 @@ class LaneHost(ClusterPool):
     ) -> RunDir:
         """Run one lane, as `Runner.execute` does."""
         runner = Runner(
-            run=_LaneRun(scenario, self, real), seed=seed, store=store, stop=self.stop, pool=self,
+            run=_LaneRun(scenario, self, real),
+            seed=seed,
+            store=store,
+            stop=self.stop,
+            pool=self,
             deadline_s=deadline_s,
-        )  # fmt: skip
+        )
         with self.real.gate.sheltered(stays=real == "none"):
             return runner.execute()
 
@@ -98,9 +102,13 @@ def hosting(
         journal = stack.enter_context(closing(EventLog(folder / FAULT_EVENTS.name)))
         injector = Injector(cluster=cluster, journal=journal, report=say, stop=stop)
         real = RealFaults(
-            view=view, injector=injector, gate=Gate(stop), episodes=episodes, seed=seed,
+            view=view,
+            injector=injector,
+            gate=Gate(stop),
+            episodes=episodes,
+            seed=seed,
             neighbours=Neighbours(injector.disturbed_ns),
-        )  # fmt: skip
+        )
         forks = stack.enter_context(closing(Forks()))
         host = LaneHost(real=real, journal=journal, forks=forks, stop=stop)
 

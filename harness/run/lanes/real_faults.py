@@ -84,9 +84,12 @@ class RealFaults:
             return
         self.steps[fault_id] = step
         header = Header(
-            fault_id=fault_id, fault=step.fault, target=phrase(describe(step.target)), at_s=0,
+            fault_id=fault_id,
+            fault=step.fault,
+            target=phrase(describe(step.target)),
+            at_s=0,
             hold_s=step.hold_s,
-        )  # fmt: skip
+        )
         if entry := self.injector.inject(header, victims):
             try:
                 pause(step.hold_s, stop)

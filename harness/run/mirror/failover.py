@@ -45,9 +45,12 @@ class Failover:
         # The groups are then as far ahead of the mirror as they can be.
         session.groups.follow()
         header = Header(
-            fault_id=str(fault_id), fault=FAULTS["broker_kill"](), target="the whole source",
-            at_s=0, hold_s=_HOLD_S,
-        )  # fmt: skip
+            fault_id=str(fault_id),
+            fault=FAULTS["broker_kill"](),
+            target="the whole source",
+            at_s=0,
+            hold_s=_HOLD_S,
+        )
         with closing(FaultJournal(context.run_dir.path)) as journal:
             injector = Injector(cluster=session.source, journal=journal)
             try:
@@ -89,10 +92,11 @@ class Failover:
         )
         session.record(
             MirrorRead(
-                time_ns=time.monotonic_ns(), disaster_ms=self._disaster_ms,
+                time_ns=time.monotonic_ns(),
+                disaster_ms=self._disaster_ms,
                 partitions=tuple(partitions),
             )
-        )  # fmt: skip
+        )
 
     def _committed_and_resumed(self) -> Iterator[dict[str, object]]:
         session, target, groups = self._session, self._session.target, self._session.groups

@@ -43,8 +43,9 @@ class Groups:
                 member.subscribe(list(self._busy))
             wait_until(
                 lambda: all([each.poll(0) or each.assignment() for each in members]),
-                timeout_s=_JOIN_S, what="the groups of the source to form",
-            )  # fmt: skip
+                timeout_s=_JOIN_S,
+                what="the groups of the source to form",
+            )
 
     def follow(self) -> None:
         """Call this about twice a second."""

@@ -36,13 +36,17 @@ def records(side: Side, cluster: KafkaCluster, name: str, topic: str) -> pa.Tabl
     committed = {(each.partition(), each.offset()) for each in _read(cluster, places)}
     rows = [
         {
-            "topic": topic, "partition": each.partition(), "side": side, "offset": each.offset(),
-            "id": _digest(each.value()), "timestamp_ms": each.timestamp()[1],
+            "topic": topic,
+            "partition": each.partition(),
+            "side": side,
+            "offset": each.offset(),
+            "id": _digest(each.value()),
+            "timestamp_ms": each.timestamp()[1],
             "content": _digest((each.key(), each.headers(), each.timestamp()[1])),
             "is_committed": (each.partition(), each.offset()) in committed,
         }
         for each in _read(cluster, places, isolation="read_uncommitted")
-    ]  # fmt: skip
+    ]
     return pa.Table.from_pylist(rows, RECORDS)
 
 
@@ -115,9 +119,13 @@ def _messages(
 
 def _consumer(cluster: KafkaCluster, group: str, isolation: str) -> Consumer:
     own = {
-        "group.id": group, "enable.auto.commit": False, "enable.partition.eof": True,
-        "auto.offset.reset": "earliest", "isolation.level": isolation, "fetch.wait.max.ms": 10,
-    }  # fmt: skip
+        "group.id": group,
+        "enable.auto.commit": False,
+        "enable.partition.eof": True,
+        "auto.offset.reset": "earliest",
+        "isolation.level": isolation,
+        "fetch.wait.max.ms": 10,
+    }
     return Consumer({**CLIENT_CONFIG, **cluster.access.config(), **own}, logger=log)
 
 

@@ -173,9 +173,12 @@ class MirrorSession:
             return next((place[0] for place in lagging() if place in grown), "")
 
         has_copied = self._await(
-            "records", lambda: not lagging(), lambda: [newest_ms.get(p) for p in lagging()], owed,
+            "records",
+            lambda: not lagging(),
+            lambda: [newest_ms.get(p) for p in lagging()],
+            owed,
             limit_s,
-        )  # fmt: skip
+        )
         if not (has_copied and self._await_started_tasks(limit_s)):
             raise WaitTimeout("MirrorMaker had not resumed its work.")
 
@@ -186,9 +189,12 @@ class MirrorSession:
         due, place = self._rounds() + rounds, (TRANSACTIONS, 0)
         offset = self.groups.latest(AHEAD).get(place, 0)
         return self._await(
-            "checkpoints", lambda: self._rounds() >= due, self._rounds,
-            lambda: TRANSACTIONS * (self.groups.latest(AHEAD).get(place, 0) > offset), limit_s,
-        )  # fmt: skip
+            "checkpoints",
+            lambda: self._rounds() >= due,
+            self._rounds,
+            lambda: TRANSACTIONS * (self.groups.latest(AHEAD).get(place, 0) > offset),
+            limit_s,
+        )
 
     def _await_started_tasks(self, limit_s: float = math.inf) -> bool:
         starts = self.worker.task_starts()

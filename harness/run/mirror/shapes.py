@@ -137,10 +137,12 @@ class ShapeWriter:
         own = {key: value for key, value in self._like.config if key in inherited}
         self._source.create_topic(
             TopicSpec(
-                name=name, partitions=partitions, replication_factor=self._like.replication_factor,
+                name=name,
+                partitions=partitions,
+                replication_factor=self._like.replication_factor,
                 config=(*own.items(), ("cleanup.policy", policy)),
             )
-        )  # fmt: skip
+        )
 
     def _write(self, topic: str, counts: Mapping[int, int], timestamp_ms: int = 0) -> None:
         errors: list[object] = []
@@ -156,6 +158,10 @@ class ShapeWriter:
     def _send(self, producer: Producer, topic: str, partition: int, timestamp_ms: int = 0) -> None:
         number = b"%d" % next(self._numbers)
         producer.produce(
-            topic, b"record " + number, number, partition, timestamp=timestamp_ms,
+            topic,
+            b"record " + number,
+            number,
+            partition,
+            timestamp=timestamp_ms,
             headers=[("number", number)],
-        )  # fmt: skip
+        )

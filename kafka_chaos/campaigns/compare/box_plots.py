@@ -36,6 +36,4 @@ def box_plot(
     return Markup(
         '<svg class="ranges" viewBox="0 0 {} {}" role="img" aria-label="{}">'
         '<path class="zero" d="M{} 0V{}"/>{}</svg>'
-    ).format(
-        num(_WIDTH), height, label, at(0), height, join(bar(*each) for each in measured)
-    )  # fmt: skip
+    ).format(num(_WIDTH), height, label, at(0), height, join(bar(*each) for each in measured))

@@ -60,26 +60,41 @@ def _acked_per_s(run: ScenarioResult) -> Sequence[float]:
 
 QUANTITIES = (
     Quantity(
-        name="longest unavailability", more="longer", less="shorter", format=units.span,
+        name="longest unavailability",
+        more="longer",
+        less="shorter",
+        format=units.span,
         values=_unavailable_s,
     ),
     Quantity(
-        name="recovery", more="slower", less="faster", format=units.span,
+        name="recovery",
+        more="slower",
+        less="faster",
+        format=units.span,
         values=lambda run: run.measured.recoveries_s,
     ),
     Quantity(
-        name="election", more="slower", less="faster", format=units.span,
+        name="election",
+        more="slower",
+        less="faster",
+        format=units.span,
         values=lambda run: run.measured.elections_s,
     ),
     Quantity(
-        name="ISR shrink", more="slower", less="faster", format=units.span,
+        name="ISR shrink",
+        more="slower",
+        less="faster",
+        format=units.span,
         values=lambda run: run.measured.shrinks_s,
     ),
     Quantity(
-        name="throughput", more="higher", less="lower",
-        format=lambda value: f"{units.count(value)} records/s", values=_acked_per_s,
+        name="throughput",
+        more="higher",
+        less="lower",
+        format=lambda value: f"{units.count(value)} records/s",
+        values=_acked_per_s,
     ),
-)  # fmt: skip
+)
 """Per run: the longest time without an ack, and acks per second under load. Per fault: the time
 from the heal to full ISRs, and from the injection to new leaders and to the ISR shrink."""
 

@@ -93,10 +93,14 @@ def run_lanes(search: LaneSearch, session: Session) -> LaneSummary:
     episodes, first = _episodes(search)
     reject_unknown_versions(first.cluster, first.client, say=say)
     asked = {
-        "schema": SCHEMA, "seed": search.seed, "kafka": first.cluster.kafka, "lanes": True,
-        "default_kafka": session.default_kafka, "shard": session.shard.setting,
+        "schema": SCHEMA,
+        "seed": search.seed,
+        "kafka": first.cluster.kafka,
+        "lanes": True,
+        "default_kafka": session.default_kafka,
+        "shard": session.shard.setting,
         "flags": write_flags(search.designer.given),
-    }  # fmt: skip
+    }
     folder = open_folder(session, f"*-search-{search.seed}{session.shard.suffix}", asked)
     with owning_folder(folder), closing(_Lanes(search, session, folder, begin_s)) as lanes:
         with ExitStack() as stack:
@@ -112,10 +116,14 @@ def run_lanes(search: LaneSearch, session: Session) -> LaneSummary:
             stack.callback(cluster.save_logs)
             host = stack.enter_context(
                 hosting(
-                    cluster, folder, episodes, seed=search.seed, stop=session.stop,
+                    cluster,
+                    folder,
+                    episodes,
+                    seed=search.seed,
+                    stop=session.stop,
                     say=say,
                 )
-            )  # fmt: skip
+            )
             host.real.end_s = lanes.end_s
             session.progress.phase("lanes")
             with unreported_waits():
@@ -257,9 +265,12 @@ class _Lanes:
         topic = f"{workload_hooks(scenario.workload).topic}-{self._token}-{name}"
         try:
             run_dir = host.execute(
-                with_topic(scenario, topic), lane.seed, self._folder / "lanes", real=lane.real,
+                with_topic(scenario, topic),
+                lane.seed,
+                self._folder / "lanes",
+                real=lane.real,
                 deadline_s=max(self.end_s, began_s + _LAST_START_S) + _OVERTIME_S,
-            )  # fmt: skip
+            )
         except (NoSpace, HealFailed):
             raise
         except KafkaChaosError as error:
@@ -338,11 +349,17 @@ class _Lanes:
     def summarize(self, state: CampaignState) -> LaneSummary:
         results = [each.result for each in self._outcomes]
         summary = LaneSummary(
-            seed=self._search.seed, kafka=next((r.kafka for r in results), ""), results=results,
-            elapsed_s=time.monotonic() - self._begin_s, earlier=self._earlier, state=state,
-            known=self._search.known, store=self._session.store, findings=self._findings,
+            seed=self._search.seed,
+            kafka=next((r.kafka for r in results), ""),
+            results=results,
+            elapsed_s=time.monotonic() - self._begin_s,
+            earlier=self._earlier,
+            state=state,
+            known=self._search.known,
+            store=self._session.store,
+            findings=self._findings,
             most_at_once=self._most_at_once,
-        )  # fmt: skip
+        )
         summary.write(self._folder)
         return summary
 

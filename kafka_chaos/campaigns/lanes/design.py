@@ -30,9 +30,11 @@ SCENARIO = "lane"
 _OTHER_CLUSTERS = ("compose", "bootstrap", "kubernetes")
 _SESSION, _MAX_POLL = "session.timeout.ms", "consumer max.poll.interval.ms"
 _BASE = {
-    "rate_per_s": 4.0, "consumer fetch.max.wait.ms": 500, _MAX_POLL: 20_000,
+    "rate_per_s": 4.0,
+    "consumer fetch.max.wait.ms": 500,
+    _MAX_POLL: 20_000,
     "consumer auto.commit.interval.ms": 400,
-}  # fmt: skip
+}
 """A light load, and a limit for a stuck member that fits into a lane.
 
 Automatic commits must not come faster than the followers fetch, or they queue up without end.
@@ -131,11 +133,13 @@ class Designer:
     def settings(self, design: Design) -> RunSettings:
         values = {**_BASE, **LOADS[design.workload], **design.choices}
         own = settings(
-            scenario=SCENARIO, steps=design.steps, workload_name=design.workload,
+            scenario=SCENARIO,
+            steps=design.steps,
+            workload_name=design.workload,
             # An isolated controller still elects leaders while a broker is down.
             controllers=None if self.given.has(*_OTHER_CLUSTERS) else 1,
             **{name: value for name, value in values.items() if name in BY_FIELD},
-        )  # fmt: skip
+        )
         unnamed = {n: value for n, value in values.items() if n not in BY_FIELD and " " not in n}
         given = with_producer_keys(self.given).without("scenario", "workload_name")
         of_user = parse_overrides("consumer", given.get("consumer_config") or ())

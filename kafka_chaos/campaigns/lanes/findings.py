@@ -37,10 +37,14 @@ class Lane:
     @classmethod
     def read(cls, settings: Mapping[str, Any]) -> "Lane":
         return cls(
-            number=settings["number"], seed=settings["seed"], is_retry=RETRY in settings,
-            design=Design.read(settings[DESIGN]), again=settings.get(AGAIN, 0),
-            round=settings.get("round", 0), real=settings.get("real", "any"),
-        )  # fmt: skip
+            number=settings["number"],
+            seed=settings["seed"],
+            is_retry=RETRY in settings,
+            design=Design.read(settings[DESIGN]),
+            again=settings.get(AGAIN, 0),
+            round=settings.get("round", 0),
+            real=settings.get("real", "any"),
+        )
 
     def settings(self) -> dict[str, Any]:
         """Return its part of a line of runs.jsonl."""

@@ -81,18 +81,25 @@ class LaneSummary(SearchSummary):
     def document(self) -> dict[str, Any]:
         findings = [
             {
-                "violation": each.name, "known": each.is_known, "run": each.best.result.run,
+                "violation": each.name,
+                "known": each.is_known,
+                "run": each.best.result.run,
                 "lanes": [lane.result.run for lane in each.lanes],
-                "flags": each.best.lane.design.flags(), "faults": each.best.lane.design.faults,
-                "trials": len(each.trials), "found_again": len(each.reproductions),
-                "with_real_faults": each.with_real_faults, "command": self.command(each),
+                "flags": each.best.lane.design.flags(),
+                "faults": each.best.lane.design.faults,
+                "trials": len(each.trials),
+                "found_again": len(each.reproductions),
+                "with_real_faults": each.with_real_faults,
+                "command": self.command(each),
             }
             for each in self.findings
-        ]  # fmt: skip
+        ]
         return SearchSummary.document(self) | {
-            "findings": findings, "configurations": self.configurations,
-            "faults": self.confirmed_faults, "most_at_once": self.most_at_once,
-        }  # fmt: skip
+            "findings": findings,
+            "configurations": self.configurations,
+            "faults": self.confirmed_faults,
+            "most_at_once": self.most_at_once,
+        }
 
     def write(self, folder: Path) -> None:
         write_atomically(folder / "summary.json", canonical_json(self.document()))

@@ -49,11 +49,14 @@ class Executed:
         }
         cell = _cell(lane, scenario, **counts)
         return cls(
-            run_dir=run_dir, name=str(run_dir.path.relative_to(store)), interpret=cell.interpret,
-            failed=cell.without_run(RunFailure(reason="", seconds=0.0)), seconds=seconds,
+            run_dir=run_dir,
+            name=str(run_dir.path.relative_to(store)),
+            interpret=cell.interpret,
+            failed=cell.without_run(RunFailure(reason="", seconds=0.0)),
+            seconds=seconds,
             ended_s=time.monotonic(),
             is_suspect=bool(lane.again or STUCK_CLIENTS.read(run_dir.path)),
-        )  # fmt: skip
+        )
 
     def document(self) -> dict[str, Any]:
         """Return its line of made.jsonl."""

@@ -172,10 +172,13 @@ def run_claims(
             "Run `kafka-chaos claims` to see the versions of each claim."
         )
     settings = {
-        "schema": SCHEMA, "claims": sorted(claims), "versions": list(versions), "seed": seed,
+        "schema": SCHEMA,
+        "claims": sorted(claims),
+        "versions": list(versions),
+        "seed": seed,
         "varied": {name: claim.variation.words() for name, claim in sorted(claims.items())},
         "default_kafka": session.default_kafka,
-    }  # fmt: skip
+    }
 
     folder = open_folder(session, "claims-*", settings)
     campaign = Campaign(

@@ -257,9 +257,11 @@ def run_client_table(
         reasons = (f"{c}: {why}" for (c, name), why in unsupported.items() if name in guarantees)
         raise UsageError(f"None of these cells can be run. {' '.join(dict.fromkeys(reasons))}")
     settings = {
-        "schema": SCHEMA, "flags": write_flags(given), "default_kafka": session.default_kafka,
+        "schema": SCHEMA,
+        "flags": write_flags(given),
+        "default_kafka": session.default_kafka,
         "plans": {name: write_flags(each.settings) for name, each in GUARANTEES.items()},
-    }  # fmt: skip
+    }
     folder = open_folder(session, "clients-*", plain(settings))
     earlier = [line["settings"]["client"] for line in read_lines(folder / RESULTS)]
     rows = list(dict.fromkeys([*earlier, *clients]))

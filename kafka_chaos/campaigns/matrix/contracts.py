@@ -96,8 +96,10 @@ def cell_settings(scenario: Scenario) -> dict[str, Any]:
     """Return the version and resolved contract, which identify a cell."""
     contract = scenario.contract
     return {
-        "kafka": scenario.cluster.kafka, **asdict(contract), "idempotence": contract.idempotent,
-    }  # fmt: skip
+        "kafka": scenario.cluster.kafka,
+        **asdict(contract),
+        "idempotence": contract.idempotent,
+    }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -157,9 +159,13 @@ class ContractMatrix:
     @property
     def heads(self) -> list[str]:
         return [
-            *self.settings.values(), *MEANINGS, "longest time without ack", "faults felt",
-            "situations", "verdict",
-        ]  # fmt: skip
+            *self.settings.values(),
+            *MEANINGS,
+            "longest time without ack",
+            "faults felt",
+            "situations",
+            "verdict",
+        ]
 
     def cells(self, result: ScenarioResult) -> list[str]:
         """Return one row as plain text."""

@@ -76,7 +76,10 @@ _GUARANTEES = (
         title="no duplicates, order kept",
         # A record that a broker takes for a duplicate is acknowledged and lost.
         anomalies=(
-            "duplicate", "nonmonotonic-send", "int-nonmonotonic-send", "lost-write",
+            "duplicate",
+            "nonmonotonic-send",
+            "int-nonmonotonic-send",
+            "lost-write",
             "inconsistent-offsets",
         ),
         needs="idempotence",
@@ -95,8 +98,17 @@ _GUARANTEES = (
         name="transactions",
         title="transactions are atomic and isolated",
         anomalies=(
-            "G1a", "torn-transaction", "precommitted-read", "G1c", "G1c-realtime", "zombie-commit",
-            "dirty-read", "lost-write", "duplicate", "consume-skip", "consume-repeat",
+            "G1a",
+            "torn-transaction",
+            "precommitted-read",
+            "G1c",
+            "G1c-realtime",
+            "zombie-commit",
+            "dirty-read",
+            "lost-write",
+            "duplicate",
+            "consume-skip",
+            "consume-repeat",
             "hanging-transaction",
         ),
         needs="idempotence",
@@ -116,7 +128,11 @@ _GUARANTEES = (
         name="groups",
         title="a group processes every record",
         anomalies=(
-            "consume-skip", "poll-skip", "int-poll-skip", "lost-commit", "group-stuck",
+            "consume-skip",
+            "poll-skip",
+            "int-poll-skip",
+            "lost-commit",
+            "group-stuck",
             "client-stuck",
         ),
         settings=_SMALL.replace(
@@ -141,5 +157,5 @@ _GUARANTEES = (
             steps=_steps((5, BrokerKill(), AllBrokers(), OUTAGE_S)),
         ),
     ),
-)  # fmt: skip
+)
 GUARANTEES: Mapping[str, Guarantee] = {each.name: each for each in _GUARANTEES}

@@ -303,8 +303,13 @@ def run_bisect(bisect: Bisect, run: str, session: Session) -> BisectSummary:
         UsageError: there is nothing to resume, or the store is not writable.
         HealFailed: a fault may still be active; no further run was started.
     """
-    settings = {"schema": SCHEMA, "run": run, "anomaly": bisect.finding.anomaly, "bad": bisect.bad,
-             "good": bisect.good}  # fmt: skip
+    settings = {
+        "schema": SCHEMA,
+        "run": run,
+        "anomaly": bisect.finding.anomaly,
+        "bad": bisect.bad,
+        "good": bisect.good,
+    }
     folder = open_folder(session, f"*-bisect-{run}", settings)
     begin = time.monotonic()
 

@@ -281,8 +281,9 @@ def _shorter_holds(scenario: Scenario) -> Scenario | None:
 
 def _is_alone(step: Step, steps: Sequence[Step]) -> bool:
     """Return whether no other step starts while this step's fault is active."""
-    return not any(step.at_s <= other.at_s < step.at_s + step.hold_s for other in steps
-                   if other is not step)  # fmt: skip
+    return not any(
+        step.at_s <= other.at_s < step.at_s + step.hold_s for other in steps if other is not step
+    )
 
 
 def _of_workload(name: str, smallest: Callable[[Any], Any]) -> Callable[[Scenario], Any]:
@@ -378,8 +379,11 @@ class ShrinkSummary:
             f"{self.runs} runs, {self.elapsed_s / 60:.0f} min"
         ]
         before, after = _sizes(self.before), _sizes(self.smallest.scenario)
-        smaller = [f"{name} {was:g} → {after[name]:g}" for name, was in before.items()
-                   if after[name] != was]  # fmt: skip
+        smaller = [
+            f"{name} {was:g} → {after[name]:g}"
+            for name, was in before.items()
+            if after[name] != was
+        ]
         lines.append(f"  smaller: {', '.join(smaller) or 'nothing'}")
         if self.smallest.number:
             lines.append(f"  the smallest candidate reproduced it in {self.shown} further runs")
@@ -447,11 +451,20 @@ def run_shrink(shrink: Shrink, run: str, session: Session) -> tuple[ShrinkSummar
         smallest = shrink.smallest
         shown = Tally() if smallest is None else shrink.trials.after_first(smallest.number)
         return ShrinkSummary(
-            run=run, kafka=shrink.scenario.cluster.kafka, finding=shrink.finding, seed=shrink.seed,
-            first=shrink.trials.of(0), tried=len(shrink.tried), runs=len(results),
-            before=shrink.tried[0].scenario if shrink.tried else None, smallest=smallest,
-            shown=shown, elapsed_s=time.monotonic() - begin, state=state, gaps=shrink.trials.gaps,
-        )  # fmt: skip
+            run=run,
+            kafka=shrink.scenario.cluster.kafka,
+            finding=shrink.finding,
+            seed=shrink.seed,
+            first=shrink.trials.of(0),
+            tried=len(shrink.tried),
+            runs=len(results),
+            before=shrink.tried[0].scenario if shrink.tried else None,
+            smallest=smallest,
+            shown=shown,
+            elapsed_s=time.monotonic() - begin,
+            state=state,
+            gaps=shrink.trials.gaps,
+        )
 
     campaign = Campaign(
         cells=shrink.cells(), read=ScenarioResult.read, summarize=summarize, waits=True

@@ -318,10 +318,16 @@ def run_nightly(
             _prune_passing(fresh, folder.parent, session.progress.say)
             pruned.update(result.run for result in fresh)
         return NightSummary(
-            seed=seed, budget_s=session.budget_s, results=results,
-            elapsed_s=time.monotonic() - begin, earlier=earlier, name=folder.name,
-            before=before, known=known, state=state,
-        )  # fmt: skip
+            seed=seed,
+            budget_s=session.budget_s,
+            results=results,
+            elapsed_s=time.monotonic() - begin,
+            earlier=earlier,
+            name=folder.name,
+            before=before,
+            known=known,
+            state=state,
+        )
 
     seeded = replace(night, seed=seed, make=on_default_kafka(session.default_kafka))
     campaign = Campaign(

@@ -21,12 +21,19 @@ from kafka_chaos.campaigns.shared.campaign import runs_in
 
 KEPT = frozenset(
     {
-        "verdict.json", "report.html", "plan.json", "faults.jsonl", "faults.csv", "run.json",
-        "summary.md", "junit.xml", "coverage.md",
+        "verdict.json",
+        "report.html",
+        "plan.json",
+        "faults.jsonl",
+        "faults.csv",
+        "run.json",
+        "summary.md",
+        "junit.xml",
+        "coverage.md",
         # A nightly cluster outlives the run that started it, and this file is needed to remove it.
         "compose.yaml",
     }
-)  # fmt: skip
+)
 """The files that a passing run keeps."""
 
 _LAST_WRITTEN = ("report.html", "summary.md")

@@ -49,6 +49,13 @@ def sparkline(
         '<path class="zero" d="M0 {}H{}"/><path class="through" d="{}"/>{}</svg> '
         '<span class="n">{}</span> <span class="small">max {}</span>'
     ).format(
-        num(_WIDTH), num(_HEIGHT), f"{label}: {last}, at most {format_value(maximum)}",
-        num(_HEIGHT - _MARGIN), num(_WIDTH), shape, dots, last, format_value(maximum),
-    )  # fmt: skip
+        num(_WIDTH),
+        num(_HEIGHT),
+        f"{label}: {last}, at most {format_value(maximum)}",
+        num(_HEIGHT - _MARGIN),
+        num(_WIDTH),
+        shape,
+        dots,
+        last,
+        format_value(maximum),
+    )

@@ -108,10 +108,13 @@ class NightMatrix:
             for name, values in matrix["choices"]
         }
         return cls(
-            below=read_flags(matrix["below"]), common=read_flags(matrix["common"]),
+            below=read_flags(matrix["below"]),
+            common=read_flags(matrix["common"]),
             files={name: read_flags(each) for name, each in matrix["files"].items()},
-            choices=choices, exclude=tuple(matrix["exclude"]), seed=seed,
-        )  # fmt: skip
+            choices=choices,
+            exclude=tuple(matrix["exclude"]),
+            seed=seed,
+        )
 
     def reject(self) -> None:
         """Raise UsageError with the reasons if no combination can be run."""
@@ -167,10 +170,11 @@ class NightMatrix:
         lines = []
         for reason, left_out in self.combinations()[1].items():
             shared = {
-                name: value for name, value in left_out[0].items()
+                name: value
+                for name, value in left_out[0].items()
                 if len(self.choices[name]) > 1
                 and all(flags.get(name) == value for flags in left_out)
-            }  # fmt: skip
+            }
             where = f" ({_describe(shared)})" if shared and _describe(shared) not in reason else ""
             lines.append(f"skipped {len(left_out):,} of {total:,} combinations{where}: {reason}")
         return lines
@@ -220,9 +224,14 @@ class NightMatrix:
                 yield self._cell(next(numbers), settings, scenario, recorded, seed)
 
     def _cell(
-        self, number: int, chosen: RunSettings, name: str | None, recorded: Written, seed: int,
+        self,
+        number: int,
+        chosen: RunSettings,
+        name: str | None,
+        recorded: Written,
+        seed: int,
         again: int | None = None,
-    ) -> Cell[ScenarioResult]:  # fmt: skip
+    ) -> Cell[ScenarioResult]:
         scenario = self.make(chosen.replace(topic=topic_of(number, again)))
         settings = {
             "number": number,

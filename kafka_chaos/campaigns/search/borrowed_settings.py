@@ -19,9 +19,10 @@ from kafka_chaos.campaigns.search.turns import SearchSpace, Turn
 
 _TIMING = ("hold_s", "gap_s", "max_at_once", "duration_s")
 _TOGETHER = (
-    ("racks", "consumer_config"), ("delivery_timeout_ms", "request_timeout_ms"),
+    ("racks", "consumer_config"),
+    ("delivery_timeout_ms", "request_timeout_ms"),
     ("group_reset", "commits"),
-)  # fmt: skip
+)
 """Settings that only have their effect together. Any other is borrowed on its own."""
 _SAMPLED_ELSEWHERE = ("client", "assignor", "unclean_election")
 """Where these are unset, that is deliberate: they depend on the version or have their own turn."""

@@ -188,11 +188,19 @@ class Search:
         # A key of --producer-config fixes its setting too.
         fixed = with_producer_keys(self.settings | self.stated)
         space = SearchSpace(
-            make=self.make, settings=without_faults(fixed, impossible),
-            kafka=self.kafka, seed=self.seed, shard=self.shard, draws=self.draws,
-            swarms=self.swarms, workloads=self.workloads, failed_checks=self.failed_checks,
-            jobs=self.jobs, impossible=impossible, earlier=self.earlier,
-        )  # fmt: skip
+            make=self.make,
+            settings=without_faults(fixed, impossible),
+            kafka=self.kafka,
+            seed=self.seed,
+            shard=self.shard,
+            draws=self.draws,
+            swarms=self.swarms,
+            workloads=self.workloads,
+            failed_checks=self.failed_checks,
+            jobs=self.jobs,
+            impossible=impossible,
+            earlier=self.earlier,
+        )
         if cell := self.stored.get(number):
             settings = read_flags(cell["flags"])
             return stored_choice(space, settings, int(cell["seed"]), cell.get("purpose", ""))
@@ -261,9 +269,14 @@ def run_search(search: Search, session: Session) -> SearchSummary:
     def summarize(results: Sequence[ScenarioResult], state: CampaignState) -> SearchSummary:
         search.results = results
         return SearchSummary(
-            seed=search.seed, kafka=search.kafka, elapsed_s=time.monotonic() - begin,
-            results=results, earlier=earlier, state=state, known=search.known,
-        )  # fmt: skip
+            seed=search.seed,
+            kafka=search.kafka,
+            elapsed_s=time.monotonic() - begin,
+            results=results,
+            earlier=earlier,
+            state=state,
+            known=search.known,
+        )
 
     campaign = Campaign(
         cells=search.cells(),

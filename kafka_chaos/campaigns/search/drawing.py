@@ -21,8 +21,14 @@ from kafka_chaos.campaigns.shared.campaign import RUNS_PER_CLUSTER
 
 _OPENING_TRIGGERS = 4
 _EXCLUDE_UPGRADES = (
-    "image", "compose", "bootstrap", "kubernetes", "kafka_patch", "features", "metadata",
-)  # fmt: skip
+    "image",
+    "compose",
+    "bootstrap",
+    "kubernetes",
+    "kafka_patch",
+    "features",
+    "metadata",
+)
 
 
 def draw(
@@ -36,10 +42,13 @@ def draw(
         settings, kafka = settings.replace(kafka=previous, kafka_dist=None), previous
     if space.draws:
         settings = sample_settings(
-            random, settings, kafka=kafka, stream=space.stream,
+            random,
+            settings,
+            kafka=kafka,
+            stream=space.stream,
             cluster=turn.index // (RUNS_PER_CLUSTER * space.jobs),
             preferred={"unclean_election": turn.has_unclean_election or None, **recipe.preferred},
-        )  # fmt: skip
+        )
     settings = settings.replace(**recipe.load) | turn.fixed.only(*recipe.load)
     if not space.swarms or recipe.seed is not None:
         return settings
@@ -49,9 +58,13 @@ def draw(
 
 
 def draw_faults(
-    random: Random, settings: RunSettings, recipe: Recipe, space: SearchSpace, history: History,
+    random: Random,
+    settings: RunSettings,
+    recipe: Recipe,
+    space: SearchSpace,
+    history: History,
     turn: Turn,
-) -> RunSettings:  # fmt: skip
+) -> RunSettings:
     """Add the faults and patterns of the recipe and of a swarm, where `settings` have none."""
     swarm = recipe.swarm(
         # The scenario's own faults may not suit this cluster, and are replaced anyway.

@@ -25,9 +25,14 @@ from kafka_chaos.configuration.descriptions import parse_fault, parse_target
 FOLLOW_UP = "lead "
 """The beginning of the purpose of a follow-up run. The lead's id follows."""
 _ROLES = (
-    "leader_of", "follower_of", "controller", "standby_controller", "coordinator_of",
-    "transaction_coordinator_of", "share_coordinator_of",
-)  # fmt: skip
+    "leader_of",
+    "follower_of",
+    "controller",
+    "standby_controller",
+    "coordinator_of",
+    "transaction_coordinator_of",
+    "share_coordinator_of",
+)
 """The targets that exist without the other steps of a pattern."""
 _BUSY_CLASS = "Partition"
 """Delays without a hit make a run UNKNOWN, and a stack's own classes may not be executed again."""

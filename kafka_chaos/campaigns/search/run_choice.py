@@ -65,9 +65,11 @@ def _most_novel(
             for kind, share in kinds.items()
         )
         choice = Choice(
-            settings=settings, seed=seed, kinds=frozenset([*kinds, purpose]),
+            settings=settings,
+            seed=seed,
+            kinds=frozenset([*kinds, purpose]),
             purpose="" if purpose in RECIPES else purpose,
-        )  # fmt: skip
+        )
         scored.append(((_planned(kinds, recipe) if space.swarms else 0, novelty), choice))
     if not scored:
         raise refused

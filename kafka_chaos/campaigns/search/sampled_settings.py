@@ -119,9 +119,14 @@ def run_samples(workload: str | None) -> list[Sample]:
 
 
 def sample_settings(
-    random: Random, fixed: RunSettings, *, kafka: str, stream: str, cluster: int,
+    random: Random,
+    fixed: RunSettings,
+    *,
+    kafka: str,
+    stream: str,
+    cluster: int,
     preferred: Mapping[str, object],
-) -> RunSettings:  # fmt: skip
+) -> RunSettings:
     """Return `fixed` with a sampled value for each setting that it leaves open.
 
     `min_isr` stays below the replication factor, or any outage would stop all writes. The batch
@@ -164,9 +169,12 @@ def sample_settings(
 
 
 def _with_dependents(
-    sample: Sample, value: object, fixed: RunSettings, random: Random,
+    sample: Sample,
+    value: object,
+    fixed: RunSettings,
+    random: Random,
     preferred: Mapping[str, object],
-) -> dict[str, object]:  # fmt: skip
+) -> dict[str, object]:
     """Return a sample's value and those of its `then`; nothing if these conflict with `fixed`."""
     if value is None or value not in sample.values:
         return {sample.name: value}

@@ -141,17 +141,25 @@ def _delays(area: Area) -> tuple[Fault, ...]:
 FULL_SPEED = Recipe(
     workloads=("send_poll", "transactional"),
     settings=settings(
-        rate_per_s=0.0, producers=6, record_size_bytes=100, duration_s=30.0,
+        rate_per_s=0.0,
+        producers=6,
+        record_size_bytes=100,
+        duration_s=30.0,
         config=(("log.segment.bytes", str(16 * SMALLEST_SEGMENT)),),
     ),
-    preferred={FETCH_BYTES.name: FETCH_BYTES.values[0]}, delays=(), borrows=False,
-)  # fmt: skip
+    preferred={FETCH_BYTES.name: FETCH_BYTES.values[0]},
+    delays=(),
+    borrows=False,
+)
 """For bugs that need contention. It takes all the CPU, and is short because all is verified."""
 
 APP = Recipe(
-    workloads=(APP_WORKLOAD,), preferred={"log.segment.bytes": str(SMALLEST_SEGMENT)},
-    swarm=AppSwarm, delays=(), borrows=False,
-)  # fmt: skip
+    workloads=(APP_WORKLOAD,),
+    preferred={"log.segment.bytes": str(SMALLEST_SEGMENT)},
+    swarm=AppSwarm,
+    delays=(),
+    borrows=False,
+)
 """For every run of a user's application, whose batches may not fit into a smaller segment."""
 MIRROR = replace(APP, workloads=(MIRROR_WORKLOAD,), swarm=MirrorSwarm)
 
@@ -174,28 +182,39 @@ _BUSY = {
 }  # fmt: skip
 # In combined mode a fault on a broker also hits the quorum.
 _ONE_DOWN = {
-    **_BUSY, "controllers": 0, "offsets.load.buffer.size": "16384",
+    **_BUSY,
+    "controllers": 0,
+    "offsets.load.buffer.size": "16384",
     FETCH_BYTES.name: FETCH_BYTES.values[0],
-}  # fmt: skip
+}
 # An isolated controller still elects leaders while most brokers are down.
 _TWO_DOWN = {**_BUSY, "controllers": 1, _LAG: "10000", FETCH_BYTES.name: FETCH_BYTES.values[-1]}
 _TOURED = {
-    **_ONE_DOWN, _LAG: "3000", "replica.fetch.wait.max.ms": "500", "compression.type": "producer",
-    "log.segment.bytes": str(SMALLEST_SEGMENT), "producer_life_s": None, "client": None,
-}  # fmt: skip
+    **_ONE_DOWN,
+    _LAG: "3000",
+    "replica.fetch.wait.max.ms": "500",
+    "compression.type": "producer",
+    "log.segment.bytes": str(SMALLEST_SEGMENT),
+    "producer_life_s": None,
+    "client": None,
+}
 _UNCLEAN_ELECTIONS = Recipe(
-    faults=(*_KILL, BrokerPause()), patterns=(StaleLeader(), BriefLeader()), is_complete=True,
+    faults=(*_KILL, BrokerPause()),
+    patterns=(StaleLeader(), BriefLeader()),
+    is_complete=True,
     settings=settings(unclean_election=True, min_isr=1, hold_s=(6.0, 9.0)),
     preferred={"replication_factor": 2, "controllers": 1, "partitions": 6, "quiet_s": 3.0},
-)  # fmt: skip
+)
 
 # A longer jump of the clock would be refused where ids expire within seconds.
 _OLD_COORDINATORS = Recipe(
     faults=(*_KILL, AgeCoordinators()),
-    optional_faults=(ClockJump(by_s=2), Reassign(internal=True)), patterns=(Alone(),),
+    optional_faults=(ClockJump(by_s=2), Reassign(internal=True)),
+    patterns=(Alone(),),
     preferred={**_ONE_DOWN, OFFSETS_CODEC.name: OFFSETS_CODEC.values[-1]},
-    delays=_delays("group_coordinator"), is_complete=True,
-)  # fmt: skip
+    delays=_delays("group_coordinator"),
+    is_complete=True,
+)
 _QUICK_FAILOVERS = settings(hold_s=(1.0, 3.0), gap_s=8.0, max_at_once=1)
 _EXPIRING_IDS = (
     ("transactional.id.expiration.ms", "5000"),
@@ -206,65 +225,96 @@ _EXPIRING_IDS = (
 OPENINGS: Mapping[str, Recipe] = {
     "unclean elections": replace(_UNCLEAN_ELECTIONS, workloads=("send_poll",)),
     "network and quorum": Recipe(
-        tour=NETWORK_AND_QUORUM, workloads=("send_poll",), settings=_RACKS,
+        tour=NETWORK_AND_QUORUM,
+        workloads=("send_poll",),
+        settings=_RACKS,
         preferred={
-            **_TOURED, "controllers": 0, "record_size_bytes": 2000, "compression": "none",
+            **_TOURED,
+            "controllers": 0,
+            "record_size_bytes": 2000,
+            "compression": "none",
             FETCH_BYTES.name: FETCH_BYTES.values[-1],
         },
     ),
     "disks and operations": Recipe(
-        tour=DISKS_AND_OPERATIONS, workloads=("send_poll",), settings=_SPARE_BROKER,
+        tour=DISKS_AND_OPERATIONS,
+        workloads=("send_poll",),
+        settings=_SPARE_BROKER,
         preferred={**_TOURED, "controllers": 1, "log_dirs": 2},
     ),
     # With acks=1, a leader's log keeps growing while its high watermark must stay. Sends expire
     # only here, because an idempotent librdkafka producer can then write duplicates.
     "stalled replication": Recipe(
-        tour=STALLED_REPLICATION, workloads=("send_poll", "compacted", "retention"),
+        tour=STALLED_REPLICATION,
+        workloads=("send_poll", "compacted", "retention"),
         settings=settings(acks="1", delivery_timeout_ms=3000, request_timeout_ms=2000),
         preferred={**_TOURED, "controllers": 1, "transactors": 0, "tiered": None, "delete_s": 1.0},
     ),
     "old logs": Recipe(
         faults=(InterruptedRestart(), TopicRecreate()),
         optional_faults=(LogDirMove(), ConfigChange(name="min.insync.replicas")),
-        delays=_delays("storage"), patterns=(Alone(),), workloads=("send_poll", "compacted"),
-        is_complete=True, preferred=_ONE_DOWN,
+        delays=_delays("storage"),
+        patterns=(Alone(),),
+        workloads=("send_poll", "compacted"),
+        is_complete=True,
+        preferred=_ONE_DOWN,
         settings=_QUICK_FAILOVERS.replace(topic_config=(("segment.ms", "300"),)),
     ),
     # A fourth broker observes the quorum without a vote. The quorum does not depend on the client,
     # so this run also has the Java producer.
     "changing quorum": Recipe(
         faults=(*_KILL_OR_ISOLATE, BrokerPause(), VoterChange(), VoterChange(how="replace")),
-        patterns=(Alone(), Successor()), workloads=("send_poll",), is_complete=True,
+        patterns=(Alone(), Successor()),
+        workloads=("send_poll",),
+        is_complete=True,
         settings=_SPARE_BROKER | _aimed_at(Controller(), StandbyController(), RandomBroker()),
-        delays=_delays("quorum"), preferred={**_ONE_DOWN, "client": "java", "split_batches": True},
+        delays=_delays("quorum"),
+        preferred={**_ONE_DOWN, "client": "java", "split_batches": True},
     ),
     # No broker is killed, because it would miss tombstones that are kept so briefly (finding 16).
     "idle compaction": Recipe(
-        faults=(Reassign(), LeaderElection()), patterns=(Alone(),), workloads=("compacted",),
-        settings=settings(transactors=0, quiet_s=10.0), is_complete=True,
+        faults=(Reassign(), LeaderElection()),
+        patterns=(Alone(),),
+        workloads=("compacted",),
+        settings=settings(transactors=0, quiet_s=10.0),
+        is_complete=True,
         preferred={
-            **_ONE_DOWN, "partitions": 2, "hot_keys": 1, "tombstone_percent": 60,
+            **_ONE_DOWN,
+            "partitions": 2,
+            "hot_keys": 1,
+            "tombstone_percent": 60,
             "topic_config": (("delete.retention.ms", "500"), ("segment.ms", "200")),
         },
     ),
     "old group coordinator": replace(
-        _OLD_COORDINATORS, workloads=("consumer_group",),
+        _OLD_COORDINATORS,
+        workloads=("consumer_group",),
         settings=_QUICK_FAILOVERS.replace(config=_EXPIRING_IDS) | _aimed_at(CoordinatorOf()),
     ),
     # With small polls, a member has fetched records left when it loses a partition.
     "Java members": Recipe(
-        faults=(LeaderElection(),), patterns=(Alone(),), workloads=("consumer_group",),
+        faults=(LeaderElection(),),
+        patterns=(Alone(),),
+        workloads=("consumer_group",),
         settings=settings(
-            client="java", assignor="consumer", commits="auto-polled", poll_records=2,
+            client="java",
+            assignor="consumer",
+            commits="auto-polled",
+            poll_records=2,
         ),
-        delays=_delays("group_coordinator"), preferred=_ONE_DOWN, is_complete=True,
+        delays=_delays("group_coordinator"),
+        preferred=_ONE_DOWN,
+        is_complete=True,
     ),
     "old transaction coordinator": replace(
-        _OLD_COORDINATORS, workloads=("transactional",),
+        _OLD_COORDINATORS,
+        workloads=("transactional",),
         settings=_QUICK_FAILOVERS | _aimed_at(TransactionCoordinatorOf(), RandomBroker()),
     ),
     "old share coordinator": replace(
-        _OLD_COORDINATORS, workloads=("share_group",), delays=_delays("share_coordinator"),
+        _OLD_COORDINATORS,
+        workloads=("share_group",),
+        delays=_delays("share_coordinator"),
         # With a shorter gap, the faults excuse too much of the load for a VALID verdict.
         settings=_QUICK_FAILOVERS.replace(gap_s=15.0)
         | _aimed_at(CoordinatorOf(), ShareCoordinatorOf(RUN_TOPIC)),
@@ -272,8 +322,10 @@ OPENINGS: Mapping[str, Recipe] = {
     # From 4.0 on, each transaction of the Java client has its own epoch (KIP-890). At this rate,
     # an id runs out of epochs while the failpoint is armed.
     "last epochs of Java": Recipe(
-        tour=LAST_EPOCH, workloads=("transactional",),
-        settings=settings(client="java", epochs_left=60, rate_per_s=10.0), unset=("features",),
+        tour=LAST_EPOCH,
+        workloads=("transactional",),
+        settings=settings(client="java", epochs_left=60, rate_per_s=10.0),
+        unset=("features",),
         preferred=_ONE_DOWN,
     ),
     "failovers": Recipe(
@@ -281,48 +333,72 @@ OPENINGS: Mapping[str, Recipe] = {
     ),
     # With many partitions of their topics, there are coordinators of both versions.
     "upgrade": Recipe(
-        faults=_KILL, upgrades=True, patterns=(Alone(),), is_complete=True,
+        faults=_KILL,
+        upgrades=True,
+        patterns=(Alone(),),
+        is_complete=True,
         settings=settings(gap_s=15.0, max_at_once=1),
         preferred={
-            **_ONE_DOWN, "log.segment.bytes": str(SMALLEST_SEGMENT),
-            "offsets.topic.num.partitions": "50", "transaction.state.log.num.partitions": "50",
+            **_ONE_DOWN,
+            "log.segment.bytes": str(SMALLEST_SEGMENT),
+            "offsets.topic.num.partitions": "50",
+            "transaction.state.log.num.partitions": "50",
         },
     ),
     "lost ISRs": Recipe(
-        faults=(BrokerPause(), PowerLoss()), patterns=(StaleReplica(), LastInSync()),
-        workloads=("send_poll",), preferred=_TWO_DOWN, is_complete=True,
+        faults=(BrokerPause(), PowerLoss()),
+        patterns=(StaleReplica(), LastInSync()),
+        workloads=("send_poll",),
+        preferred=_TWO_DOWN,
+        is_complete=True,
     ),
     "lagging followers": Recipe(
-        faults=(*_KILL, BrokerPause(), FetchStall()), patterns=(Returned(), Divided()),
+        faults=(*_KILL, BrokerPause(), FetchStall()),
+        patterns=(Returned(), Divided()),
         workloads=("send_poll",),
-        settings=settings(replication_factor=3), preferred={**_TWO_DOWN, "record_size_bytes": 2000},
+        settings=settings(replication_factor=3),
+        preferred={**_TWO_DOWN, "record_size_bytes": 2000},
         is_complete=True,
     ),
     "failpoints": Recipe(
-        faults=(CrashAt(),), patterns=(Alone(),), preferred=_ONE_DOWN, is_complete=True,
+        faults=(CrashAt(),),
+        patterns=(Alone(),),
+        preferred=_ONE_DOWN,
+        is_complete=True,
         settings=settings(hold_s=(1.0, 2.0), gap_s=5.0, max_at_once=1),
     ),
     "requests": Recipe(
-        faults=(*_KILL_OR_ISOLATE, BrokerStop()), patterns=(OnRequest(),), preferred=_ONE_DOWN,
+        faults=(*_KILL_OR_ISOLATE, BrokerStop()),
+        patterns=(OnRequest(),),
+        preferred=_ONE_DOWN,
         is_complete=True,
     ),
     "added partitions": Recipe(
-        faults=(*_KILL, AddPartitions()), patterns=(EachRole(),), is_complete=True,
-        workloads=("consumer_group", "share_group"), preferred={**_ONE_DOWN, "partitions": 2},
+        faults=(*_KILL, AddPartitions()),
+        patterns=(EachRole(),),
+        is_complete=True,
+        workloads=("consumer_group", "share_group"),
+        preferred={**_ONE_DOWN, "partitions": 2},
     ),
     "added partitions with latest": Recipe(
-        faults=(*_KILL, AddPartitions()), patterns=(Alone(),), is_complete=True,
+        faults=(*_KILL, AddPartitions()),
+        patterns=(Alone(),),
+        is_complete=True,
         workloads=("consumer_group",),
         settings=settings(group_reset="latest", commits="after-processing", max_at_once=1),
         preferred={**_ONE_DOWN, "partitions": 2, "client": None},
     ),
     "last epochs": Recipe(
-        faults=_KILL, patterns=(Alone(),), workloads=("transactional",), is_complete=True,
-        settings=_QUICK_FAILOVERS | _aimed_at(TransactionCoordinatorOf())
+        faults=_KILL,
+        patterns=(Alone(),),
+        workloads=("transactional",),
+        is_complete=True,
+        settings=_QUICK_FAILOVERS
+        | _aimed_at(TransactionCoordinatorOf())
         | settings(gap_s=10.0, epochs_left=40, takeover_share=0.3, duration_s=45.0),
         preferred={**_ONE_DOWN, "rate_per_s": 300.0, "producers": 1, "client": None},
     ),
-}  # fmt: skip
+}
 """Every second run of each workload, in this order, until the search has had them all.
 
 A swarm would take an hour to try them all. Those that execute code which a young cluster does not
@@ -332,8 +408,10 @@ come before the plain failovers, because most of Kafka's recent bugs were in suc
 RECIPES: Mapping[str, Recipe] = {
     "unclean-election": _UNCLEAN_ELECTIONS,
     "two-leader-changes-before-catch-up": Recipe(
-        faults=(*_KILL, BrokerPause(), FetchStall()), patterns=(Divided(),),
-        settings=settings(replication_factor=3), preferred=_TWO_DOWN,
+        faults=(*_KILL, BrokerPause(), FetchStall()),
+        patterns=(Divided(),),
+        settings=settings(replication_factor=3),
+        preferred=_TWO_DOWN,
     ),
     "last-isr-member-lost": Recipe(
         faults=(BrokerPause(), PowerLoss()), patterns=(LastInSync(),), preferred=_TWO_DOWN
@@ -343,7 +421,9 @@ RECIPES: Mapping[str, Recipe] = {
     "emptied-replica-back-in-isr": Recipe(faults=(DiskWipe(),)),
     "follower-back-when-leader-goes": Recipe(faults=_KILL, patterns=(Returned(), Successor())),
     "idle-leader-lost": Recipe(
-        faults=_KILL, patterns=(Alternation(), Successor()), workloads=("send_poll",),
+        faults=_KILL,
+        patterns=(Alternation(), Successor()),
+        workloads=("send_poll",),
         settings=settings(quiet_s=15.0),
     ),
     "leader-at-new-address": Recipe(faults=(AddressChange(),)),
@@ -356,22 +436,26 @@ RECIPES: Mapping[str, Recipe] = {
     ),
     "leader-moved-by-operation": Recipe(faults=(LeaderElection(),)),
     "member-session-expired": Recipe(
-        faults=(ClientLink(),), workloads=("consumer_group",),
+        faults=(ClientLink(),),
+        workloads=("consumer_group",),
         settings=settings(freeze_members=True),
     ),
     "read-from-follower": Recipe(settings=_RACKS),
     "reassignment-cancelled": Recipe(faults=(Reassign(how="cancel"),), settings=_SPARE_BROKER),
     "retry-answered-as-duplicate": Recipe(dense_faults=(ResponseDrop(api="Produce"),)),
     "send-expired": Recipe(
-        faults=(BrokerPause(),), workloads=("send_poll",),
+        faults=(BrokerPause(),),
+        workloads=("send_poll",),
         settings=settings(delivery_timeout_ms=3000, request_timeout_ms=2000),
     ),
     "slow-follower-left-isr": Recipe(
-        faults=(Bandwidth(),), workloads=("send_poll",),
-        settings=settings(rate_per_s=300.0, record_size_bytes=2000), preferred={_LAG: "3000"},
+        faults=(Bandwidth(),),
+        workloads=("send_poll",),
+        settings=settings(rate_per_s=300.0, record_size_bytes=2000),
+        preferred={_LAG: "3000"},
     ),
     "transaction-timed-out": Recipe(
         workloads=("transactional",), settings=settings(timeout_s=5.0, think_s=30.0)
     ),
-}  # fmt: skip
+}
 """By situation. The others are reached often enough by chance."""

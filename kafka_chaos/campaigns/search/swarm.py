@@ -76,9 +76,16 @@ from harness.core.workload import WORKLOADS, transactional_ids_of
 from harness.core.workload_hooks import workload_hooks
 
 OUTAGES: tuple[Fault, ...] = (
-    BrokerKill(), BrokerStop(), BrokerPause(), GcPause(), Partition(),
-    Partition(listener="replication"), HostVanish(), AddressChange(), InterruptedRestart(),
-)  # fmt: skip
+    BrokerKill(),
+    BrokerStop(),
+    BrokerPause(),
+    GcPause(),
+    Partition(),
+    Partition(listener="replication"),
+    HostVanish(),
+    AddressChange(),
+    InterruptedRestart(),
+)
 """Every run has one of these, which make the cluster elect leaders."""
 
 ISOLATIONS = (Partition(), Partition(listener="replication"))
@@ -90,24 +97,42 @@ FAMILIES: tuple[tuple[Fault, ...], ...] = (
     (CrashAt(), CrashAt(), PauseAt()),
     (DiskStall(), DiskSlow(), DiskFull(), DiskError(), IoErrorAt()),
     (
-        Latency(jitter=50), PacketLoss(), Bandwidth(), CpuLimit(), ClockJump(),
+        Latency(jitter=50),
+        PacketLoss(),
+        Bandwidth(),
+        CpuLimit(),
+        ClockJump(),
         ClockJump(by_s=2),
     ),
     (
-        Reassign(), Reassign(how="cancel"), Reassign(how="add"), LeaderElection(),
-        AddPartitions(), ConfigChange(), RollingRestart(), BrokerReplace(),
+        Reassign(),
+        Reassign(how="cancel"),
+        Reassign(how="add"),
+        LeaderElection(),
+        AddPartitions(),
+        ConfigChange(),
+        RollingRestart(),
+        BrokerReplace(),
     ),
     (
-        AgeCoordinators(), Reassign(internal=True), TopicRecreate(), LogDirMove(),
-        ConfigChange(name="min.insync.replicas"), VoterChange(), VoterChange(how="replace"),
+        AgeCoordinators(),
+        Reassign(internal=True),
+        TopicRecreate(),
+        LogDirMove(),
+        ConfigChange(name="min.insync.replicas"),
+        VoterChange(),
+        VoterChange(how="replace"),
     ),
-)  # fmt: skip
+)
 """A run has one fault from each of one or two families."""
 
 DESTRUCTIVE: tuple[Fault, ...] = (
-    *[PowerLoss()] * 3, PowerLoss(how="device"), CrashAt(power_loss=True), DiskWipe(),
+    *[PowerLoss()] * 3,
+    PowerLoss(how="device"),
+    CrashAt(power_loss=True),
+    DiskWipe(),
     CorruptBatch(),
-)  # fmt: skip
+)
 
 _DELAYED_AREAS: Mapping[str, tuple[Area, ...]] = {
     "consumer_group": ("group_coordinator", "all"),

@@ -446,9 +446,11 @@ class _Runs(Generic[R, S]):
             and not isinstance(error, ClusterBroken)
         )
         failure = RunFailure(
-            reason=reason, seconds=round(seconds, 1), by_machine=by_machine,
+            reason=reason,
+            seconds=round(seconds, 1),
+            by_machine=by_machine,
             stopped=self._stop.is_set(),
-        )  # fmt: skip
+        )
         self._record(cell, cell.without_run(failure))
 
     def _record(self, cell: Cell[R], result: R) -> None:

@@ -32,10 +32,13 @@ class AreaCoverage:
     def of(cls, name: str, methods: Sequence[Method]) -> "AreaCoverage":
         unentered = sorted((m for m in methods if not m.executed), key=lambda each: -each.size)
         return cls(
-            name=name, methods=len(methods), entered=len(methods) - len(unentered),
+            name=name,
+            methods=len(methods),
+            entered=len(methods) - len(unentered),
             instructions=sum(each.size for each in methods),
-            executed=sum(each.executed for each in methods), unentered=unentered,
-        )  # fmt: skip
+            executed=sum(each.executed for each in methods),
+            unentered=unentered,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,10 +56,11 @@ class Coverage:
         by_area = by_key(methods, lambda each: area_of(each, kinds))
         patched = [each for each in methods if each.is_patched]
         return cls(
-            kafka=kafka, runs=len(runs),
+            kafka=kafka,
+            runs=len(runs),
             areas=[AreaCoverage.of(name, by_area[name]) for name in AREAS if name in by_area],
             patch=AreaCoverage.of(_PATCH, patched) if patched else None,
-        )  # fmt: skip
+        )
 
     def lines(self) -> Iterator[str]:
         shares = ", ".join(f"{each.name} {each.entered / each.methods:.0%}" for each in self.areas)

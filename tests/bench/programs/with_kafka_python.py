@@ -21,9 +21,13 @@ STORE = Path(os.environ["APP_STATE_ROOT"], "orders")
 def batches(isolation_level="read_committed"):
     """Yield lists of records, and commit each after it has been processed."""
     consumer = KafkaConsumer(
-        "orders", bootstrap_servers=os.environ["KAFKA_BOOTSTRAP_SERVERS"], group_id="archive",
-        auto_offset_reset="earliest", enable_auto_commit=False, isolation_level=isolation_level,
-    )  # fmt: skip
+        "orders",
+        bootstrap_servers=os.environ["KAFKA_BOOTSTRAP_SERVERS"],
+        group_id="archive",
+        auto_offset_reset="earliest",
+        enable_auto_commit=False,
+        isolation_level=isolation_level,
+    )
     # Without the metadata it would join twice, and could hang (finding 66).
     consumer.partitions_for_topic("orders")
     while True:

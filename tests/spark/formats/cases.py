@@ -60,10 +60,16 @@ LOGS = {
     "missing tail": ([FOUR], [[*ALL_READ[:3], ALL_READ[3][:40]]], "UNKNOWN", {"unseen": 1}),
     "missing head": ([FOUR], [whole(*ALL_READ[2:])], "UNKNOWN", {"unseen": 2}),
     "missing member": (
-        [FOUR], [whole(ALL_READ[0], REBALANCE, ALL_READ[3])], "UNKNOWN", {"unseen": 2},
+        [FOUR],
+        [whole(ALL_READ[0], REBALANCE, ALL_READ[3])],
+        "UNKNOWN",
+        {"unseen": 2},
     ),
     "damaged line": (
-        [FOUR], [[ALL_READ[0], ALL_READ[1][:40], *ALL_READ[2:]]], "UNKNOWN", {"unseen": 1},
+        [FOUR],
+        [[ALL_READ[0], ALL_READ[1][:40], *ALL_READ[2:]]],
+        "UNKNOWN",
+        {"unseen": 1},
     ),
     "not verbose": ([FOUR], [whole(event("records_consumed", count=4))], "UNKNOWN", {"unseen": 4}),
     "killed producer": ([[START, *same(acked, 0, 1)]], [ALL_READ], "UNKNOWN", {}),
@@ -74,7 +80,10 @@ LOGS = {
         {},
     ),
     "compacted": (
-        [KEYED], [[read(n, n, key=str(n % 2)) for n in (0, 4, 5)]], "UNKNOWN", {"unseen": 3},
+        [KEYED],
+        [[read(n, n, key=str(n % 2)) for n in (0, 4, 5)]],
+        "UNKNOWN",
+        {"unseen": 3},
     ),
     "lost with keys": (
         [KEYED],
@@ -103,9 +112,12 @@ LOGS = {
         {"nonmonotonic-send": 1},
     ),
     "delivered out of order": (
-        [FOUR], [whole(*same(read, 0, 2, 1, 3))], "INVALID", {"nonmonotonic-poll": 1},
+        [FOUR],
+        [whole(*same(read, 0, 2, 1, 3))],
+        "INVALID",
+        {"nonmonotonic-poll": 1},
     ),
-}  # fmt: skip
+}
 
 
 def write_inputs(folder):

@@ -28,8 +28,13 @@ EXACTLY, AT_MOST = spec("exactly-once"), spec("at-most-once")
 ORDERED = spec(ordered=True)
 FOUR = inputs(0, 1, 2, 3)
 ANOMALIES = (
-    "app-missing", "app-stuck", "app-crash", "app-duplicate", "app-disorder", "app-phantom",
-)  # fmt: skip
+    "app-missing",
+    "app-stuck",
+    "app-crash",
+    "app-duplicate",
+    "app-disorder",
+    "app-phantom",
+)
 CLEAN_ELECTION = ((0, FULL), (205, (2, 3)), (208, (2, 3, 1)))
 
 
@@ -37,11 +42,15 @@ def case(title, ops, expected=None, *, meta=None, files=None, finds=None, **jour
     """Return a story. `expected` is the program's only anomaly, with its kind and its ruling."""
     anomaly, kind, ruling = expected or (None, None, None)
     return Story(
-        title=f"a program: {title}", why=WHY, ops=ops, finds=finds, meta=meta or spec(),
+        title=f"a program: {title}",
+        why=WHY,
+        ops=ops,
+        finds=finds,
+        meta=meta or spec(),
         rulings={name: ruling if name == anomaly else [] for name in ANOMALIES},
         kinds={anomaly: [kind]} if kind else {},
         files={**(files or journals()), **app_journal(**journal)},
-    )  # fmt: skip
+    )
 
 
 def input_row(anomaly, kind, sequence, **detail):
@@ -53,25 +62,32 @@ def missing():
     yield case("every input arrives", [*FOUR, outputs(0, 1, 2, 3)], meta=EXACTLY, finds=[])
     yield case("one output has many ids", [*FOUR, outputs((0, 1, 2), 3)], meta=EXACTLY)
     yield case(
-        "a dead-letter topic counts", [*FOUR, outputs(0, 1, 3), outputs(2, topic="dead")],
+        "a dead-letter topic counts",
+        [*FOUR, outputs(0, 1, 3), outputs(2, topic="dead")],
         meta=spec(outputs=(OUTPUT, "dead")),
-    )  # fmt: skip
+    )
     gap = [*FOUR, outputs(0, 1, 3)]
     yield case(
-        "its group has committed past an input", gap, ("app-missing", "skipped", FORBIDDEN),
+        "its group has committed past an input",
+        gap,
+        ("app-missing", "skipped", FORBIDDEN),
         committed=4,
         finds=[input_row("app-missing", "skipped", 2, group="billing", committed_offset="4")],
-    )  # fmt: skip
+    )
     yield case("it drops an input, without a group", gap, ("app-missing", "dropped", FORBIDDEN))
     yield case("at most once", gap, ("app-missing", "dropped", PERMITTED), meta=AT_MOST)
     yield case(
-        "a gap in an output that was not read", gap, ("app-missing", "unfinished", UNDECIDED),
+        "a gap in an output that was not read",
+        gap,
+        ("app-missing", "unfinished", UNDECIDED),
         problems=["invoices-0 has no leader."],
-    )  # fmt: skip
+    )
     yield case(
-        "a gap while it was still working", gap, ("app-missing", "unfinished", UNDECIDED),
+        "a gap while it was still working",
+        gap,
+        ("app-missing", "unfinished", UNDECIDED),
         outcome="unfinished",
-    )  # fmt: skip
+    )
     yield case(
         "an input from before it was ready is not required",
         [at(50, ok(1, 0, 0)), *FOUR[1:], outputs(1, 2, 3)],
@@ -86,8 +102,9 @@ def missing():
     )
     yield case(
         "an unanswered input that Kafka kept is required",
-        [at(200, info(1, 0)), *FOUR[1:], outputs(1, 2, 3)], ("app-missing", "dropped", FORBIDDEN),
-    )  # fmt: skip
+        [at(200, info(1, 0)), *FOUR[1:], outputs(1, 2, 3)],
+        ("app-missing", "dropped", FORBIDDEN),
+    )
 
 
 def several_outputs():
@@ -98,55 +115,84 @@ def several_outputs():
     )
     unpublished, meta = [*stored, outputs(0, 1, 3)], spec(outputs=two)
     yield case(
-        "a dual write loses its second half", unpublished, dropped, meta=meta, more=both,
+        "a dual write loses its second half",
+        unpublished,
+        dropped,
+        meta=meta,
+        more=both,
         finds=[input_row("app-missing", "dropped", 2, missing_from=f"'{OUTPUT}'")],
-    )  # fmt: skip
+    )
     yield case(
         "both halves of a dual write are one loss",
-        [*FOUR, outputs(0, 1, 3), outputs(0, 1, 3, topic=DUMP)], dropped, meta=meta, more=both,
+        [*FOUR, outputs(0, 1, 3), outputs(0, 1, 3, topic=DUMP)],
+        dropped,
+        meta=meta,
+        more=both,
         finds=[input_row("app-missing", "dropped", 2, missing_from=f"'{OUTPUT}'")],
-    )  # fmt: skip
+    )
     yield case(
-        "the flag accepts any output", unpublished, meta=spec(outputs=two, required=[two]),
+        "the flag accepts any output",
+        unpublished,
+        meta=spec(outputs=two, required=[two]),
         more=[baseline(two)],
-    )  # fmt: skip
+    )
     sample = [*stored, outputs(1, 3)]
     story = case("an output never had every input", sample, meta=meta, more=[baseline(two)])
     yield replace(story, reasons=["It is unclear which outputs must have each input"])
     yield case(
-        "an output lacks an input that the baseline had", sample, dropped, meta=meta,
+        "an output lacks an input that the baseline had",
+        sample,
+        dropped,
+        meta=meta,
         more=[control([OUTPUT], [DUMP])],
-    )  # fmt: skip
+    )
     routed = [*FOUR, outputs(0, 2, topic="a"), outputs(1, 3, topic="b")]
     router = spec(outputs=("a", "b", DUMP))
     yield case("a router stores every input", [*routed, stored[-1]], meta=router, more=[baseline()])
     yield case(
-        "the table of a router lacks an input", [*routed, outputs(0, 1, 3, topic=DUMP)], dropped,
-        meta=router, more=[baseline(["a", "b"], [DUMP])],
-    )  # fmt: skip
+        "the table of a router lacks an input",
+        [*routed, outputs(0, 1, 3, topic=DUMP)],
+        dropped,
+        meta=router,
+        more=[baseline(["a", "b"], [DUMP])],
+    )
     yield case(
-        "the flag requires an output that never had every input", sample, dropped, more=both,
+        "the flag requires an output that never had every input",
+        sample,
+        dropped,
+        more=both,
         meta=spec(outputs=two, required=[[OUTPUT], [DUMP]]),
-    )  # fmt: skip
+    )
     yield case(
-        "a dead letter replaces a required output", [*unpublished, outputs(2, topic="dead")],
-        meta=spec(outputs=(*two, "dead")), more=[baseline([OUTPUT, "dead"], [DUMP, "dead"])],
-    )  # fmt: skip
+        "a dead letter replaces a required output",
+        [*unpublished, outputs(2, topic="dead")],
+        meta=spec(outputs=(*two, "dead")),
+        more=[baseline([OUTPUT, "dead"], [DUMP, "dead"])],
+    )
     behind = [*stored, outputs(0, 1, 2)]
     yield case(
-        "an output that the run did not wait for is behind", behind, meta=meta, committed=4,
+        "an output that the run did not wait for is behind",
+        behind,
+        meta=meta,
+        committed=4,
         more=[baseline(two)],
-    )  # fmt: skip
+    )
     yield case(
-        "an output that the run waited for is behind", behind,
-        ("app-missing", "skipped", FORBIDDEN), meta=meta, committed=4, more=both,
-    )  # fmt: skip
+        "an output that the run waited for is behind",
+        behind,
+        ("app-missing", "skipped", FORBIDDEN),
+        meta=meta,
+        committed=4,
+        more=both,
+    )
     seen = [outputs(0, 1, 2, 3, topic=name, seen_s=210) for name in two]
     yield case(
         "its database is empty at the end, and its topic is not",
-        [*FOUR, *seen, outputs(0, 1, 2, 3)], ("app-missing", "vanished", FORBIDDEN), meta=meta,
+        [*FOUR, *seen, outputs(0, 1, 2, 3)],
+        ("app-missing", "vanished", FORBIDDEN),
+        meta=meta,
         more=both,
-    )  # fmt: skip
+    )
 
 
 def held_inputs():
@@ -155,36 +201,54 @@ def held_inputs():
     yield case("an input is neither committed nor due", late, outcome="quiet", committed=2)
     yield case("a later stage holds an input when the load ends", late, committed=4, **waited)
     yield case(
-        "an uncommitted input is overdue", gap, ("app-stuck", "stalled", FORBIDDEN), committed=2,
+        "an uncommitted input is overdue",
+        gap,
+        ("app-stuck", "stalled", FORBIDDEN),
+        committed=2,
         **waited,
-    )  # fmt: skip
+    )
     yield case(
-        "an uncommitted input was awaited without load", gap,
-        ("app-stuck", "unfinished", UNDECIDED), outcome="quiet", committed=2,
-    )  # fmt: skip
+        "an uncommitted input was awaited without load",
+        gap,
+        ("app-stuck", "unfinished", UNDECIDED),
+        outcome="quiet",
+        committed=2,
+    )
     for title, sequence, kind, ruling in (
         ("the missing input", 2, "pending", UNDECIDED),
         ("another input", 1, "skipped", FORBIDDEN),
     ):
         yield case(
-            f"a retry topic has {title}", gap, ("app-missing", kind, ruling), outcome="quiet",
-            committed=4, more=[baseline(), pending(sequence)],
-        )  # fmt: skip
+            f"a retry topic has {title}",
+            gap,
+            ("app-missing", kind, ruling),
+            outcome="quiet",
+            committed=4,
+            more=[baseline(), pending(sequence)],
+        )
 
 
 def stuck():
     half = [*FOUR, outputs(0, 1, 2)]
     yield case(
-        "it stalls", half, ("app-stuck", "stalled", FORBIDDEN), outcome="stalled", committed=3,
+        "it stalls",
+        half,
+        ("app-stuck", "stalled", FORBIDDEN),
+        outcome="stalled",
+        committed=3,
         finds=[
-            input_row("app-stuck", "stalled", 3, group="billing", committed_offset="3",
-                      still_s="90"),
+            input_row(
+                "app-stuck", "stalled", 3, group="billing", committed_offset="3", still_s="90"
+            ),
         ],
-    )  # fmt: skip
+    )
     yield case(
-        "it stalls at most once", half, ("app-stuck", "stalled", FORBIDDEN), outcome="stalled",
+        "it stalls at most once",
+        half,
+        ("app-stuck", "stalled", FORBIDDEN),
+        outcome="stalled",
         meta=AT_MOST,
-    )  # fmt: skip
+    )
     yield case("it is slow", half, ("app-stuck", "unfinished", UNDECIDED), outcome="unfinished")
 
 
@@ -193,19 +257,25 @@ def repeated():
     yield case("a repeat at least once", twice, ("app-duplicate", None, PERMITTED))
     yield case("a repeat at most once", twice, ("app-duplicate", None, FORBIDDEN), meta=AT_MOST)
     yield case(
-        "a repeat exactly once", twice, ("app-duplicate", None, FORBIDDEN), meta=EXACTLY,
+        "a repeat exactly once",
+        twice,
+        ("app-duplicate", None, FORBIDDEN),
+        meta=EXACTLY,
         finds=[input_row("app-duplicate", None, 1, output_topic=OUTPUT, times="2")],
-    )  # fmt: skip
+    )
     yield case(
-        "an input goes to two outputs", [*FOUR, outputs(0, 1, 2, 3), outputs(1, topic="audit")],
+        "an input goes to two outputs",
+        [*FOUR, outputs(0, 1, 2, 3), outputs(1, topic="audit")],
         meta=spec("exactly-once", outputs=(OUTPUT, "audit")),
-    )  # fmt: skip
+    )
     written_twice = [FOUR[0], at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))]
     yield case("an input that Kafka has twice", [*written_twice, outputs(0, 0)], meta=EXACTLY)
     yield case(
-        "an input that Kafka has twice arrives three times", [*written_twice, outputs(0, 0, 0)],
-        ("app-duplicate", None, FORBIDDEN), meta=EXACTLY,
-    )  # fmt: skip
+        "an input that Kafka has twice arrives three times",
+        [*written_twice, outputs(0, 0, 0)],
+        ("app-duplicate", None, FORBIDDEN),
+        meta=EXACTLY,
+    )
 
 
 def nearest_fault():
@@ -217,66 +287,103 @@ def nearest_fault():
     yield case(
         "a repeat is attributed to the kill between its two outputs",
         [*FOUR, outputs(1, seen_s=205), outputs(1, seen_s=250), outputs(0, 1, 1, 2, 3)],
-        ("app-duplicate", None, PERMITTED), files=journals(broker, kill), more=[exited],
+        ("app-duplicate", None, PERMITTED),
+        files=journals(broker, kill),
+        more=[exited],
         finds=[repeat | {"time_ns": ns(229)}],
-    )  # fmt: skip
+    )
     cases = [
-        {"event": "case", "time_ns": 0, "name": name, "what": "", "outcome": "reached",
-         "reason": "", "faults": [fault_id], "from_ns": ns(from_s)}
+        {
+            "event": "case",
+            "time_ns": 0,
+            "name": name,
+            "what": "",
+            "outcome": "reached",
+            "reason": "",
+            "faults": [fault_id],
+            "from_ns": ns(from_s),
+        }
         for name, fault_id, from_s in (("leader-deposed", "1", 190), ("sigterm", "2", 201.5))
-    ]  # fmt: skip
+    ]
     yield case(
         "a loss belongs to the case in which it was sent, not to the nearest fault",
-        [*FOUR, outputs(0, 1, 3)], ("app-missing", "dropped", FORBIDDEN),
-        files=journals(broker, kill), more=[exited, *cases],
+        [*FOUR, outputs(0, 1, 3)],
+        ("app-missing", "dropped", FORBIDDEN),
+        files=journals(broker, kill),
+        more=[exited, *cases],
         finds=[input_row("app-missing", "dropped", 2, **killed) | {"time_ns": ns(229)}],
-    )  # fmt: skip
+    )
     cases[1] = cases[1] | {"from_ns": ns(220)}
     seen = [outputs(0, 2, 3, seen_s=205), outputs(1, seen_s=250)]
     overtaken = input_row(
-        "app-disorder", "overtaken", 1, output_topic=OUTPUT, output_partition="0",
-        output_offset="3", after_position="3", fault_id="1",
+        "app-disorder",
+        "overtaken",
+        1,
+        output_topic=OUTPUT,
+        output_partition="0",
+        output_offset="3",
+        after_position="3",
+        fault_id="1",
         nearest_fault="fault 1 (broker_kill on broker 1) began at 195.0 s",
-    )  # fmt: skip
+    )
     yield case(
         "an input belongs to the case in which it was overtaken, not to that of its replay",
-        [*FOUR, *seen, outputs(0, 2, 3, 1)], ("app-disorder", "overtaken", FORBIDDEN),
-        files=journals(broker, kill), more=[exited, *cases], meta=ORDERED,
+        [*FOUR, *seen, outputs(0, 2, 3, 1)],
+        ("app-disorder", "overtaken", FORBIDDEN),
+        files=journals(broker, kill),
+        more=[exited, *cases],
+        meta=ORDERED,
         finds=[overtaken | {"time_ns": ns(205)}],
-    )  # fmt: skip
+    )
 
 
 def order():
     swapped = [*FOUR, outputs(0, 2, 1, 3)]
     yield case("no order is required", swapped)
     yield case(
-        "an input is overtaken", swapped, ("app-disorder", "overtaken", FORBIDDEN), meta=ORDERED,
+        "an input is overtaken",
+        swapped,
+        ("app-disorder", "overtaken", FORBIDDEN),
+        meta=ORDERED,
         finds=[
-            input_row("app-disorder", "overtaken", 1, output_topic=OUTPUT, output_partition="0",
-                      output_offset="2", after_position="2"),
+            input_row(
+                "app-disorder",
+                "overtaken",
+                1,
+                output_topic=OUTPUT,
+                output_partition="0",
+                output_offset="2",
+                after_position="2",
+            ),
         ],
-    )  # fmt: skip
+    )
     yield case("keys have no common order", [*inputs(3, 4), outputs(4, 3)], meta=ORDERED)
     yield case(
-        "a replay keeps the order", [*FOUR, outputs(0, 1, 2, 1, 2, 3)],
-        ("app-duplicate", None, PERMITTED), meta=ORDERED,
-    )  # fmt: skip
+        "a replay keeps the order",
+        [*FOUR, outputs(0, 1, 2, 1, 2, 3)],
+        ("app-duplicate", None, PERMITTED),
+        meta=ORDERED,
+    )
     yield case(
-        "a key is spread over partitions", [*FOUR, outputs(0, 1), outputs(2, 3, partition=1)],
-        ("app-disorder", "spread", UNDECIDED), meta=ORDERED,
-    )  # fmt: skip
+        "a key is spread over partitions",
+        [*FOUR, outputs(0, 1), outputs(2, 3, partition=1)],
+        ("app-disorder", "spread", UNDECIDED),
+        meta=ORDERED,
+    )
 
 
 def phantoms():
     yield case(
-        "it writes an id that was never sent", [*FOUR, outputs(0, 1, 2, 3, 4)],
+        "it writes an id that was never sent",
+        [*FOUR, outputs(0, 1, 2, 3, 4)],
         ("app-phantom", "unsent", FORBIDDEN),
         finds=[row("app-phantom", "unsent", partition=None, value=(1, 4), key="1", outputs="1")],
-    )  # fmt: skip
+    )
     yield case(
-        "it writes an id whose send failed", [*FOUR, at(204, fail(1, 4)), outputs(0, 1, 2, 3, 4)],
+        "it writes an id whose send failed",
+        [*FOUR, at(204, fail(1, 4)), outputs(0, 1, 2, 3, 4)],
         ("app-phantom", "failed", FORBIDDEN),
-    )  # fmt: skip
+    )
     yield case(
         "it writes an id whose send was not answered",
         [*FOUR, at(204, info(1, 4)), outputs(0, 1, 2, 3, 4)],
@@ -289,14 +396,17 @@ def feeds_and_dumps():
     yield case("an unconfirmed input is absent", [*three, outputs(0, 2)], meta=source, finds=[])
     yield case("an unconfirmed input is present", [*three, outputs(0, 1, 2)], meta=source)
     yield case(
-        "a confirmed input is absent", [*three, outputs(2)], ("app-missing", "dropped", FORBIDDEN),
+        "a confirmed input is absent",
+        [*three, outputs(2)],
+        ("app-missing", "dropped", FORBIDDEN),
         meta=source,
-    )  # fmt: skip
+    )
     yield case(
         "its database forgets an input",
         [*FOUR, outputs(2, topic=DUMP, seen_s=210), outputs(0, 1, 3, topic=DUMP)],
-        ("app-missing", "vanished", FORBIDDEN), meta=spec(outputs=(DUMP,)),
-    )  # fmt: skip
+        ("app-missing", "vanished", FORBIDDEN),
+        meta=spec(outputs=(DUMP,)),
+    )
     for title, lines, meta in (
         ("a duplicate", [(0, 1, 1), (2, 3)], spec("exactly-once", outputs=(DUMP,))),
         ("the order", [(0, 2, 1, 3)], spec(outputs=(DUMP,), ordered=True)),
@@ -322,9 +432,12 @@ def losses_of_kafka():
             ("an unclean election long before the send", unclean(10, 20), FORBIDDEN),
         ):
             yield case(
-                f"{name} and {election}", ops, (anomaly, kind, ruling), meta=meta,
+                f"{name} and {election}",
+                ops,
+                (anomaly, kind, ruling),
+                meta=meta,
                 files=journals(kill, leaders=leaders),
-            )  # fmt: skip
+            )
 
 
 def killed_stores():
@@ -371,18 +484,25 @@ def killed_stores():
         gone = [vanished(2, *between_s)] if between_s else []
         kill = Fault("service_kill", 250, 270, (), {"hits_app": True}, details=details)
         yield case(
-            f"a row vanishes {title}", [*removed, *gone],
-            ("app-missing", "vanished", ruling), meta=meta, files=journals(kill),
+            f"a row vanishes {title}",
+            [*removed, *gone],
+            ("app-missing", "vanished", ruling),
+            meta=meta,
+            files=journals(kill),
             more=[control([DUMP])],
-        )  # fmt: skip
+        )
     for name, ruling in (
         ("service_kill", [("unknown", "service-restart")]),
         ("service_cut", FORBIDDEN),
     ):
         yield case(
-            f"it hangs after {name}", [*FOUR, dump(0, 1, 2)], ("app-stuck", "stalled", ruling),
-            meta=meta, files=hit(name, 150), outcome="stalled",
-        )  # fmt: skip
+            f"it hangs after {name}",
+            [*FOUR, dump(0, 1, 2)],
+            ("app-stuck", "stalled", ruling),
+            meta=meta,
+            files=hit(name, 150),
+            outcome="stalled",
+        )
 
 
 def several_inputs():
@@ -407,14 +527,17 @@ def early_inputs():
     yield case("it skips an early input after it has begun", [*early, outputs(1, 3)], dropped)
     yield case(
         "an early input reaches one of two outputs",
-        [*early, outputs(3), outputs(2, 3, topic=DUMP)], dropped,
+        [*early, outputs(3), outputs(2, 3, topic=DUMP)],
+        dropped,
         meta=spec(outputs=(OUTPUT, DUMP), required=[[OUTPUT], [DUMP]]),
-    )  # fmt: skip
+    )
     for title, launched_s, expected in (("before", 51.5, dropped), ("after", 49, None)):
         yield case(
-            f"its first output is for an input from {title} its launch", [*early, outputs(1, 2, 3)],
-            expected, more=[change("started", launched_s)],
-        )  # fmt: skip
+            f"its first output is for an input from {title} its launch",
+            [*early, outputs(1, 2, 3)],
+            expected,
+            more=[change("started", launched_s)],
+        )
 
 
 def unique_keys():
@@ -435,9 +558,12 @@ def hangs():
         "it hangs until it is restarted", done, ("app-stuck", "hung", FORBIDDEN), more=[hang]
     )
     yield case(
-        "its liveness probe ends a hang", done, ("app-stuck", "probed", PERMITTED), more=[hang],
+        "its liveness probe ends a hang",
+        done,
+        ("app-stuck", "probed", PERMITTED),
+        more=[hang],
         meta=spec(liveness_s=90),
-    )  # fmt: skip
+    )
     hung, unconfirmed = ("app-stuck", "hung", FORBIDDEN), ("app-stuck", "unconfirmed", UNDECIDED)
     with_ends = hang | {"ends": {OUTPUT: {"0": 4}}}
     commit = {"event": "committed", "time_ns": ns(280), "group": "g", "offsets": {"0": 4}}
@@ -453,10 +579,12 @@ def hangs():
     exited = {"event": "exited", "time_ns": ns(202), "instance": 1, "is_expected": False}
     yield case("it exits after an error", done, more=[exited | {"exit_code": 1}], finds=[])
     yield case(
-        "it crashes", done, ("app-crash", None, FORBIDDEN),
+        "it crashes",
+        done,
+        ("app-crash", None, FORBIDDEN),
         more=[exited | {"exit_code": 139, "crash": "SIGSEGV"}],
         finds=[row("app-crash", None, partition=None, at_s=202, instance="1", crash="SIGSEGV")],
-    )  # fmt: skip
+    )
     for when, at_s, ruling in (
         ("before", 150, [("unknown", "service-restart")]),
         ("after", 295, FORBIDDEN),
@@ -465,19 +593,23 @@ def hangs():
             "service_kill", at_s, at_s + 2, (), {"hits_app": True}, details={"killed_service": "db"}
         )
         yield case(
-            f"a service is killed {when} a hang", done, ("app-stuck", "hung", ruling), more=[hang],
+            f"a service is killed {when} a hang",
+            done,
+            ("app-stuck", "hung", ruling),
+            more=[hang],
             files=journals(kill),
-        )  # fmt: skip
+        )
     for title, passed_s, detail in (("after", 295, {"own_stop": "restart"}), ("before", 204, {})):
         story = case(
             f"it works past a lost input {title} its restart",
-            [*FOUR, outputs(3, seen_s=passed_s), outputs(0, 1, 3)], more=[hang],
+            [*FOUR, outputs(3, seen_s=passed_s), outputs(0, 1, 3)],
+            more=[hang],
             meta=spec(liveness_s=90),
             finds=[
                 input_row("app-missing", "dropped", 2, **detail),
                 row("app-stuck", "probed", partition=None, at_s=200, still_s="90.0"),
             ],
-        )  # fmt: skip
+        )
         yield replace(story, rulings={"app-missing": FORBIDDEN})
 
 
@@ -497,7 +629,7 @@ def alternatives():
         ("one output has copies", (0, 1, 2, 3), (1, 3), either, None),
         ("it repeats a call that is not required", (0, 1, 2, 3), (1, 1), meta("a"), None),
         ("it repeats a required call", (), (0, 1, 1, 2, 3), meta(ENDPOINT), twice),
-    ):  # fmt: skip
+    ):
         ops = [*FOUR, outputs(*first, topic="a"), outputs(*second, topic=ENDPOINT)]
         yield case(title, ops, expected, meta=settings, more=[control(["a", ENDPOINT])])
 

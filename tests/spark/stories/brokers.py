@@ -60,23 +60,49 @@ def disk_faults():
         ("with a corrupt offsets log", failures(), "data-damage", corrupt(OFFSETS_LOG)),
         ("long after a corrupt log was repaired", failures(), FORBIDDEN, corrupt(OFFSETS_LOG, 5)),
         ("of a programming error on a failed disk", failures(NULL), FORBIDDEN, FAILED),
-        ("of a programming error with a corrupt data log", failures(NULL), FORBIDDEN,
-         corrupt("orders-0")),
-        ("of a programming error with a corrupt offsets log", failures(NULL), SUSPECTED,
-         corrupt(OFFSETS_LOG)),
-        ("of a closed connection on a failed disk", failures("java.io.IOException: Broken pipe"),
-         SUSPECTED, FAILED),
-        ("while the disks of another node fail", failures(), FORBIDDEN,
-         Fault("disk_error", 99, 105, (2,), FAILS), Fault("corrupt", 5, 9, (2,), DAMAGES)),
-        ("long after and before disk faults", failures(), FORBIDDEN,
-         Fault("disk_error", 50, 60, traits=FAILS), Fault("disk_error", 102, 110, traits=FAILS),
-         Fault("corrupt", 102, 110, traits=DAMAGES)),
-        ("after a power loss and an I/O error that hit nothing", failures(), FORBIDDEN,
-         Fault("power_loss", 90, 99, traits=POWER_LOSS),
-         Fault("io_error_at", 99, 105, traits=FAILS | {"hits_code": True})),
+        (
+            "of a programming error with a corrupt data log",
+            failures(NULL),
+            FORBIDDEN,
+            corrupt("orders-0"),
+        ),
+        (
+            "of a programming error with a corrupt offsets log",
+            failures(NULL),
+            SUSPECTED,
+            corrupt(OFFSETS_LOG),
+        ),
+        (
+            "of a closed connection on a failed disk",
+            failures("java.io.IOException: Broken pipe"),
+            SUSPECTED,
+            FAILED,
+        ),
+        (
+            "while the disks of another node fail",
+            failures(),
+            FORBIDDEN,
+            Fault("disk_error", 99, 105, (2,), FAILS),
+            Fault("corrupt", 5, 9, (2,), DAMAGES),
+        ),
+        (
+            "long after and before disk faults",
+            failures(),
+            FORBIDDEN,
+            Fault("disk_error", 50, 60, traits=FAILS),
+            Fault("disk_error", 102, 110, traits=FAILS),
+            Fault("corrupt", 102, 110, traits=DAMAGES),
+        ),
+        (
+            "after a power loss and an I/O error that hit nothing",
+            failures(),
+            FORBIDDEN,
+            Fault("power_loss", 90, 99, traits=POWER_LOSS),
+            Fault("io_error_at", 99, 105, traits=FAILS | {"hits_code": True}),
+        ),
         ("on a disk that is full by accident", full, UNDECIDED),
         ("while it shuts down", [(99, SIGTERM), *failures()], []),
-    ):  # fmt: skip
+    ):
         expected = [("permitted", ruling)] if isinstance(ruling, str) else ruling
         yield logged(f"a node fails {what}", entries, dict.fromkeys(ANOMALIES, expected), *faults)
     by_old_release = replace(corrupt(""), details={"place": {"1": "the index of orders-0"}})
@@ -109,9 +135,15 @@ def moves():
 
 def deadlock(kind, *events, **expected):
     found = {
-        "topic": "", "kind": kind, "node": 2, "from_ns": ns(10), "to_ns": ns(60),
-        "threads": "a, b", "stacks": "kafka.A.a; kafka.B.b", "dump": "threads-9.txt",
-    }  # fmt: skip
+        "topic": "",
+        "kind": kind,
+        "node": 2,
+        "from_ns": ns(10),
+        "to_ns": ns(60),
+        "threads": "a, b",
+        "stacks": "kafka.A.a; kafka.B.b",
+        "dump": "threads-9.txt",
+    }
     return Story(
         title=f"threads are deadlocked: {kind}{' on a stalled machine' * bool(events)}",
         why="no fault can close a cycle of locks",
@@ -123,9 +155,14 @@ def deadlock(kind, *events, **expected):
 
 def leaderless(*events, **expected):
     found = {
-        "topic": "", "from_ns": ns(10), "to_ns": ns(80), "bound_s": 60.0, "was_elected": False,
-        "voters": "1,2,3", "campaigns": 40,
-    }  # fmt: skip
+        "topic": "",
+        "from_ns": ns(10),
+        "to_ns": ns(80),
+        "bound_s": 60.0,
+        "was_elected": False,
+        "voters": "1,2,3",
+        "campaigns": 40,
+    }
     return Story(
         title=f"a quorum elects no leader, with the machine's stalls {events}",
         why="KIP-595: a connected majority elects a leader",

@@ -39,9 +39,15 @@ def permitted(code):
 
 def case(title, anomaly, ruling, ops, files, meta=None, **more):
     return Story(
-        title=title, why=WHY, ops=ops, finds=None, rulings={anomaly: ruling}, files=files,
-        meta=meta or {}, **more,
-    )  # fmt: skip
+        title=title,
+        why=WHY,
+        ops=ops,
+        finds=None,
+        rulings={anomaly: ruling},
+        files=files,
+        meta=meta or {},
+        **more,
+    )
 
 
 def sent(*offsets, from_s=200):
@@ -59,38 +65,58 @@ AFTER_LOSSES = {
     "lost-write": [*sent(0, 1), read(0)],
     "dirty-read": [*sent(0), at(201, info(1, 1)), at(202, given(9, 0, 0, 1)), read(0)],
     "inconsistent-offsets": [
-        *sent(0, 1), at(202, given(9, 0, 0, 1)), at(208, ok(2, 0, 1)),
+        *sent(0, 1),
+        at(202, given(9, 0, 0, 1)),
+        at(208, ok(2, 0, 1)),
         at(900, final(Rec(1, 0, 0), Rec(2, 0, 1))),
     ],
     "poll-skip": [*sent(0, 1, 2), at(201, given(9, 0, 0)), at(210, given(9, 1, 2)), read(0, 1, 2)],
     "nonmonotonic-poll": [
-        *sent(0, 1), at(202, given(9, 0, 0, 1)), at(210, given(9, 1, 0)), read(0, 1),
+        *sent(0, 1),
+        at(202, given(9, 0, 0, 1)),
+        at(210, given(9, 1, 0)),
+        read(0, 1),
     ],
     "consume-skip": [
-        *sent(0, 1, 2), joins(FIRST), at(209, given(FIRST, 0, 0, 2)), at(209, processes(FIRST, 0)),
-        at(210, processes(FIRST, 2)), at(211, commits(FIRST, 3)), read(0, 1, 2),
+        *sent(0, 1, 2),
+        joins(FIRST),
+        at(209, given(FIRST, 0, 0, 2)),
+        at(209, processes(FIRST, 0)),
+        at(210, processes(FIRST, 2)),
+        at(211, commits(FIRST, 3)),
+        read(0, 1, 2),
     ],
     "consume-repeat": [
-        *sent(0), joins(FIRST), at(201, given(FIRST, 0, 0)), at(202, processes(FIRST, 0)),
-        at(203, commits(FIRST, 1)), at(210, given(FIRST, 1, 0)),
-        at(211, processes(FIRST, 0, op=1)), read(0),
+        *sent(0),
+        joins(FIRST),
+        at(201, given(FIRST, 0, 0)),
+        at(202, processes(FIRST, 0)),
+        at(203, commits(FIRST, 1)),
+        at(210, given(FIRST, 1, 0)),
+        at(211, processes(FIRST, 0, op=1)),
+        read(0),
     ],
     "duplicate": [*sent(0), at(209, poll(9, 0, Rec(1, 0, 0))), at(900, final(Rec(1, 0, 3)))],
     "client-gave-up": [
-        *sent(0), at(210, fatal(1, "OUT_OF_ORDER_SEQUENCE_NUMBER: out of order")), read(0),
+        *sent(0),
+        at(210, fatal(1, "OUT_OF_ORDER_SEQUENCE_NUMBER: out of order")),
+        read(0),
     ],
-}  # fmt: skip
+}
 
 KILL = Fault("broker_kill", 204, 207)
 CLEAN_ELECTION = ((0, FULL), (205, (2, 3)), (208, (2, 3, 1)))
 ELECTIONS = (
     ("an unclean election", permitted("unclean-election"), {"leaders": unclean(190, 205)}),
     ("only a clean election", FORBIDDEN, {"leaders": CLEAN_ELECTION}),
-    ("an unclean election in another partition", FORBIDDEN,
-     {"leaders": CLEAN_ELECTION, "others": unclean(190, 205)}),
+    (
+        "an unclean election in another partition",
+        FORBIDDEN,
+        {"leaders": CLEAN_ELECTION, "others": unclean(190, 205)},
+    ),
     ("an unclean election long before", FORBIDDEN, {"leaders": unclean(10, 20)}),
     ("an unclean election long after", FORBIDDEN, {"leaders": unclean(400, 420)}),
-)  # fmt: skip
+)
 
 
 def unclean_elections():
@@ -135,37 +161,63 @@ def jumps_after_unclean_elections():
 def resets_of_members():
     assigned = event(9, "rebalance", op=0, topic=TOPIC, partition=0, detail="assigned")
     ops = [
-        at(100, assigned), *sent(0, 1), at(202, given(9, 1, 0, 1)), at(210, given(9, 2, 0)),
+        at(100, assigned),
+        *sent(0, 1),
+        at(202, given(9, 1, 0, 1)),
+        at(210, given(9, 2, 0)),
         read(0, 1),
-    ]  # fmt: skip
+    ]
     reset = at(206, event(9, "seek", topic=TOPIC, partition=0, offset=0, detail="reset"))
     assigning = [*ops[1:4], reset, ops[4]]
     yield case(
-        "a consumer is reset from a record that was lost", "nonmonotonic-poll", [],
-        [*assigning, read(0)], journals(KILL, leaders=CLEAN_ELECTION),
-    )  # fmt: skip
+        "a consumer is reset from a record that was lost",
+        "nonmonotonic-poll",
+        [],
+        [*assigning, read(0)],
+        journals(KILL, leaders=CLEAN_ELECTION),
+    )
     early = ((0, FULL), (25, (2, 3)), (28, (2, 3, 1)))
     for name, ruling, faults, leaders in (
-        ("was cut off", permitted("isolated-leader"), [Fault("partition", 204, 207)],
-         CLEAN_ELECTION),
-        ("had a link cut", permitted("isolated-leader"), [Fault("link", 204, 207, (1, 3))],
-         CLEAN_ELECTION),
-        ("saw a link between others cut", FORBIDDEN, [Fault("link", 204, 207, (2, 3))],
-         CLEAN_ELECTION),
+        (
+            "was cut off",
+            permitted("isolated-leader"),
+            [Fault("partition", 204, 207)],
+            CLEAN_ELECTION,
+        ),
+        (
+            "had a link cut",
+            permitted("isolated-leader"),
+            [Fault("link", 204, 207, (1, 3))],
+            CLEAN_ELECTION,
+        ),
+        (
+            "saw a link between others cut",
+            FORBIDDEN,
+            [Fault("link", 204, 207, (2, 3))],
+            CLEAN_ELECTION,
+        ),
         ("was killed", FORBIDDEN, [KILL], CLEAN_ELECTION),
         ("resigned", FORBIDDEN, [], CLEAN_ELECTION),
         ("was cut off, but stayed", FORBIDDEN, [Fault("partition", 204, 207)], ((0, FULL),)),
         ("was cut off long before", FORBIDDEN, [Fault("partition", 24, 27)], early),
-    ):  # fmt: skip
+    ):
         yield case(
-            f"a member goes back without a rebalance, and the leader {name}", "nonmonotonic-poll",
-            ruling, ops, journals(*faults, leaders=leaders), NO_EPOCHS, subscribed=[9],
-        )  # fmt: skip
+            f"a member goes back without a rebalance, and the leader {name}",
+            "nonmonotonic-poll",
+            ruling,
+            ops,
+            journals(*faults, leaders=leaders),
+            NO_EPOCHS,
+            subscribed=[9],
+        )
         yield case(
             f"a consumer is reset from a valid position, and the leader {name}",
-            "nonmonotonic-poll", ruling, [*assigning, read(0, 1)],
-            journals(*faults, leaders=leaders), NO_EPOCHS,
-        )  # fmt: skip
+            "nonmonotonic-poll",
+            ruling,
+            [*assigning, read(0, 1)],
+            journals(*faults, leaders=leaders),
+            NO_EPOCHS,
+        )
 
 
 def targets_of_resets():
@@ -189,14 +241,21 @@ def targets_of_resets():
     ):
         seek = event(9, "seek", topic=TOPIC, partition=0, offset=sought, detail="reset")
         ops = [
-            at(100, assigned) if sought is None else at(206, seek), *sent(0, 1, 2, 3, from_s=190),
-            at(202, given(9, 1, *range(before + 1))), at(210, given(9, 2, after)), read(0, 1, 2, 3),
-        ]  # fmt: skip
+            at(100, assigned) if sought is None else at(206, seek),
+            *sent(0, 1, 2, 3, from_s=190),
+            at(202, given(9, 1, *range(before + 1))),
+            at(210, given(9, 2, after)),
+            read(0, 1, 2, 3),
+        ]
         yield case(
             f"after a leader was cut off, {name}",
-            "poll-skip" if after > before else "nonmonotonic-poll", ruling, ops, files, meta,
+            "poll-skip" if after > before else "nonmonotonic-poll",
+            ruling,
+            ops,
+            files,
+            meta,
             subscribed=[9] if sought is None else [],
-        )  # fmt: skip
+        )
 
 
 def former_owners():
@@ -204,33 +263,69 @@ def former_owners():
         return at(at_s, event(process, "rebalance", op=0, topic=TOPIC, partition=0, detail=change))
 
     ops = [
-        *sent(0), joins(FIRST), joins(SECOND), at(201, given(SECOND, 0, 0)),
-        at(202, processes(SECOND, 0)), at(203, commits(SECOND, 1)), at(210, given(FIRST, 1, 0)),
-        at(211, processes(FIRST, 0, op=1)), read(0),
-    ]  # fmt: skip
+        *sent(0),
+        joins(FIRST),
+        joins(SECOND),
+        at(201, given(SECOND, 0, 0)),
+        at(202, processes(SECOND, 0)),
+        at(203, commits(SECOND, 1)),
+        at(210, given(FIRST, 1, 0)),
+        at(211, processes(FIRST, 0, op=1)),
+        read(0),
+    ]
     moved = [told(100, FIRST), told(190, SECOND)]
     cut = Fault("client_link", 170, 211, (3,))
     for name, ruling, changes, *faults in (
         ("before it learns of its eviction", permitted("coordinator-fault"), moved, cut),
-        ("while its coordinator lacks a follower", FORBIDDEN, moved,
-         Fault("broker_kill", 170, 211)),
-        ("while its coordinator is down", permitted("coordinator-loss"), moved,
-         Fault("broker_kill", 170, 211, (3,))),
-        ("while only threads are delayed", FORBIDDEN, moved,
-         Fault("thread_delay", 170, 220, FULL, {"delays_threads": True})),
-        ("in a fault that began after its eviction", FORBIDDEN, moved,
-         Fault("client_link", 205, 220, (3,))),
-        ("after a fault that ended too early", FORBIDDEN, moved,
-         Fault("client_link", 170, 204, (3,))),
-        ("after two faults in a row", permitted("coordinator-fault"), moved,
-         Fault("client_link", 170, 195, (3,)), Fault("client_link", 195, 211, (3,))),
-        ("after two faults with a gap", FORBIDDEN, moved,
-         Fault("client_link", 170, 195, (3,)), Fault("client_link", 205, 211, (3,))),
+        (
+            "while its coordinator lacks a follower",
+            FORBIDDEN,
+            moved,
+            Fault("broker_kill", 170, 211),
+        ),
+        (
+            "while its coordinator is down",
+            permitted("coordinator-loss"),
+            moved,
+            Fault("broker_kill", 170, 211, (3,)),
+        ),
+        (
+            "while only threads are delayed",
+            FORBIDDEN,
+            moved,
+            Fault("thread_delay", 170, 220, FULL, {"delays_threads": True}),
+        ),
+        (
+            "in a fault that began after its eviction",
+            FORBIDDEN,
+            moved,
+            Fault("client_link", 205, 220, (3,)),
+        ),
+        (
+            "after a fault that ended too early",
+            FORBIDDEN,
+            moved,
+            Fault("client_link", 170, 204, (3,)),
+        ),
+        (
+            "after two faults in a row",
+            permitted("coordinator-fault"),
+            moved,
+            Fault("client_link", 170, 195, (3,)),
+            Fault("client_link", 195, 211, (3,)),
+        ),
+        (
+            "after two faults with a gap",
+            FORBIDDEN,
+            moved,
+            Fault("client_link", 170, 195, (3,)),
+            Fault("client_link", 205, 211, (3,)),
+        ),
         ("long after its eviction", FORBIDDEN, moved, Fault("client_link", 101, 110, (3,))),
         ("after it was told", FORBIDDEN, [*moved, told(205, FIRST, "lost")], cut),
         ("after it got the partition back", FORBIDDEN, [*moved, told(205, FIRST)], cut),
         ("after it took the partition over", FORBIDDEN, [told(100, SECOND), told(202, FIRST)], cut),
-    ):  # fmt: skip
+    ):
         title = f"a member processes a committed record {name}"
         meta = {"group": {"name": "g one", "topic": TOPIC}}
         yield case(title, "consume-repeat", ruling, [*ops, *changes], journals(*faults), meta)
@@ -247,14 +342,20 @@ def repeated_inputs():
         ("in a run without a program", FORBIDDEN, 1, 199, {}),
     ):
         ops = [
-            at(200, ok(1, 0, 1)), at(expired_s, expired), at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))
-        ]  # fmt: skip
+            at(200, ok(1, 0, 1)),
+            at(expired_s, expired),
+            at(900, final(Rec(1, 0, 0), Rec(1, 0, 1))),
+        ]
         copies = (idempotent(n, [value_of(1, 0)], producer_epoch=n * epoch) for n in (0, 1))
         yield case(
-            f"an input is written again {name}", "duplicate", ruling, ops,
-            app_runs.app_journal() if meta else {}, meta,
+            f"an input is written again {name}",
+            "duplicate",
+            ruling,
+            ops,
+            app_runs.app_journal() if meta else {},
+            meta,
             disks=alike(Disk(content=b"".join(copies))),
-        )  # fmt: skip
+        )
 
 
 def concurrent_commits():
@@ -275,16 +376,36 @@ def destroyed_copies():
     watermarks = ((100, 0), (150, 0), (203, 2), (209, 2), (220, 2))
     for anomaly in ("dirty-read", "inconsistent-offsets", "poll-skip", "nonmonotonic-poll"):
         for name, ruling, meta, fault, leaders in (
-            ("its last copy lost power", permitted("copies-destroyed"), under(min_isr=1),
-             power_loss, alone),
-            ("its last copy lost power long before", FORBIDDEN, under(min_isr=1),
-             replace(power_loss, from_s=20, to_s=25), ((0, FULL), (10, (1,)), (30, FULL))),
-            ("Kafka 3.6 served it below the minimum ISR", permitted("below-min-isr"), OLD_KAFKA,
-             power_loss, alone),
-            ("Kafka 3.6 lost power with a full ISR", FORBIDDEN, OLD_KAFKA, power_loss,
-             ((0, FULL),)),
+            (
+                "its last copy lost power",
+                permitted("copies-destroyed"),
+                under(min_isr=1),
+                power_loss,
+                alone,
+            ),
+            (
+                "its last copy lost power long before",
+                FORBIDDEN,
+                under(min_isr=1),
+                replace(power_loss, from_s=20, to_s=25),
+                ((0, FULL), (10, (1,)), (30, FULL)),
+            ),
+            (
+                "Kafka 3.6 served it below the minimum ISR",
+                permitted("below-min-isr"),
+                OLD_KAFKA,
+                power_loss,
+                alone,
+            ),
+            (
+                "Kafka 3.6 lost power with a full ISR",
+                FORBIDDEN,
+                OLD_KAFKA,
+                power_loss,
+                ((0, FULL),),
+            ),
             ("Kafka 4.3 lost power below the minimum ISR", FORBIDDEN, {}, power_loss, alone),
-        ):  # fmt: skip
+        ):
             files = journals(fault, leaders=leaders, watermarks=watermarks)
             yield case(f"{anomaly} if {name}", anomaly, ruling, AFTER_LOSSES[anomaly], files, meta)
 
@@ -292,9 +413,13 @@ def destroyed_copies():
 def other_losses():
     skip = AFTER_LOSSES["poll-skip"]
     yield case(
-        "a skip before an unclean election is not due to it", "poll-skip", FORBIDDEN, skip,
-        journals(leaders=unclean(190, 230)), UNCLEAN_ON,
-    )  # fmt: skip
+        "a skip before an unclean election is not due to it",
+        "poll-skip",
+        FORBIDDEN,
+        skip,
+        journals(leaders=unclean(190, 230)),
+        UNCLEAN_ON,
+    )
     # Offset 1 held a marker. The record at offset 2 is lost, and a new one takes offset 1.
     before = [*sent(0, 2), at(203, given(9, 0, 0))]
     after = [at(240, ok(2, 0, 1)), at(900, final(Rec(1, 0, 0), Rec(2, 0, 1)))]
@@ -307,24 +432,38 @@ def other_losses():
             ("while its leader was in sync", FORBIDDEN, 220),
         ):
             yield case(
-                f"{anomaly} before an unclean election, {name}", anomaly, ruling,
-                [*before, *polls, *after], journals(leaders=unclean(left_s, 230)), UNCLEAN_ON,
-            )  # fmt: skip
+                f"{anomaly} before an unclean election, {name}",
+                anomaly,
+                ruling,
+                [*before, *polls, *after],
+                journals(leaders=unclean(left_s, 230)),
+                UNCLEAN_ON,
+            )
     yield case(
-        "without the leaders, a skip may be due to an unclean election", "poll-skip",
-        LEADERS_UNKNOWN, skip, {}, UNCLEAN_ON,
-    )  # fmt: skip
+        "without the leaders, a skip may be due to an unclean election",
+        "poll-skip",
+        LEADERS_UNKNOWN,
+        skip,
+        {},
+        UNCLEAN_ON,
+    )
     later = [at(500, given(8, 0, 0)), at(510, given(8, 1, 2))]
     yield case(
-        "an unclean election permits one skip and not a later one", "poll-skip",
-        [*FORBIDDEN, *permitted("unclean-election")], [*skip, *later],
-        journals(KILL, leaders=unclean(190, 205)), UNCLEAN_ON,
-    )  # fmt: skip
+        "an unclean election permits one skip and not a later one",
+        "poll-skip",
+        [*FORBIDDEN, *permitted("unclean-election")],
+        [*skip, *later],
+        journals(KILL, leaders=unclean(190, 205)),
+        UNCLEAN_ON,
+    )
     yield case(
-        "offsets are reused until the log has passed its former end", "poll-skip",
-        permitted("unclean-election"), skip,
-        journals(leaders=unclean(10, 20), watermarks=((19, 50), (100, 1), (300, 50))), UNCLEAN_ON,
-    )  # fmt: skip
+        "offsets are reused until the log has passed its former end",
+        "poll-skip",
+        permitted("unclean-election"),
+        skip,
+        journals(leaders=unclean(10, 20), watermarks=((19, 50), (100, 1), (300, 50))),
+        UNCLEAN_ON,
+    )
     reused = [*sent(0, 1), at(208, ok(2, 0, 1)), at(900, final(Rec(1, 0, 0), Rec(2, 0, 1)))]
     for name, ruling, leaders in (
         ("after a leader change", permitted("loss"), CLEAN_ELECTION),
@@ -343,27 +482,49 @@ def second_acknowledgements():
     expired = {"topic": expiring(5), "ends": read_from(2, 3)}
     files = journals(KILL, leaders=unclean(190, 205))
     yield case(
-        "a second acknowledgement proves a loss although both records expired", "lost-write",
-        permitted("unclean-election"), twice, files, UNCLEAN_ON, **expired,
-    )  # fmt: skip
+        "a second acknowledgement proves a loss although both records expired",
+        "lost-write",
+        permitted("unclean-election"),
+        twice,
+        files,
+        UNCLEAN_ON,
+        **expired,
+    )
     yield case(
-        "that loss is forbidden without an election", "lost-write", FORBIDDEN, twice, journals(),
-        UNCLEAN_ON, **expired,
-    )  # fmt: skip
+        "that loss is forbidden without an election",
+        "lost-write",
+        FORBIDDEN,
+        twice,
+        journals(),
+        UNCLEAN_ON,
+        **expired,
+    )
     yield case(
-        "an expired record whose offset nothing else took is not lost", "lost-write", [],
-        [*sent(0, 1), at(209, ok(2, 1, 2)), at(900, final(Rec(2, 1, 2)))], files, **expired,
-    )  # fmt: skip
+        "an expired record whose offset nothing else took is not lost",
+        "lost-write",
+        [],
+        [*sent(0, 1), at(209, ok(2, 1, 2)), at(900, final(Rec(2, 1, 2)))],
+        files,
+        **expired,
+    )
     yield case(
-        "a second acknowledgement proves a loss beyond the final read", "lost-write", FORBIDDEN,
-        twice[:-1], journals(), ends=[end(high=3, reached=0)],
-    )  # fmt: skip
+        "a second acknowledgement proves a loss beyond the final read",
+        "lost-write",
+        FORBIDDEN,
+        twice[:-1],
+        journals(),
+        ends=[end(high=3, reached=0)],
+    )
     old, other, new = compaction.A0, compaction.T1, compaction.A1
     yield case(
-        "a second acknowledgement proves a loss although the record was replaced", "lost-write",
-        FORBIDDEN, [ok(*old, 0), ok(*other, 0), ok(*new, 1), final(Rec(*other, 0), Rec(*new, 1))],
-        journals(), topic=compacted(), ends=[end(high=2)],
-    )  # fmt: skip
+        "a second acknowledgement proves a loss although the record was replaced",
+        "lost-write",
+        FORBIDDEN,
+        [ok(*old, 0), ok(*other, 0), ok(*new, 1), final(Rec(*other, 0), Rec(*new, 1))],
+        journals(),
+        topic=compacted(),
+        ends=[end(high=2)],
+    )
 
 
 # -- retries ---------------------------------------------------------------------------------------
@@ -374,17 +535,29 @@ def retries():
     reversed_ = [at(200, ok(1, 0, 1)), at(200, ok(1, 1, 0)), final(Rec(1, 1, 0), Rec(1, 0, 1))]
     for anomaly, ops in (("duplicate", twice), ("nonmonotonic-send", reversed_)):
         for name, ruling, fault in (
-            ("its response was dropped", permitted("produce-hit"),
-             request_fault("drop", "Produce", "producer-1", 200)),
+            (
+                "its response was dropped",
+                permitted("produce-hit"),
+                request_fault("drop", "Produce", "producer-1", 200),
+            ),
             ("a replica was paused", permitted("replica-fault"), Fault("broker_pause", 195, 199)),
-            ("another producer's response was dropped", UNDECIDED,
-             request_fault("drop", "Produce", "producer-2", 200)),
-            ("a response to EndTxn was dropped", UNDECIDED,
-             request_fault("drop", "EndTxn", "producer-1", 200)),
-            ("a broker without a replica was paused", UNDECIDED,
-             Fault("broker_pause", 195, 199, victims=(5,))),
+            (
+                "another producer's response was dropped",
+                UNDECIDED,
+                request_fault("drop", "Produce", "producer-2", 200),
+            ),
+            (
+                "a response to EndTxn was dropped",
+                UNDECIDED,
+                request_fault("drop", "EndTxn", "producer-1", 200),
+            ),
+            (
+                "a broker without a replica was paused",
+                UNDECIDED,
+                Fault("broker_pause", 195, 199, victims=(5,)),
+            ),
             ("a replica was paused long before", UNDECIDED, Fault("broker_pause", 95, 99)),
-        ):  # fmt: skip
+        ):
             title = f"{anomaly} without idempotence, if {name}"
             yield case(title, anomaly, ruling, ops, journals(fault), under(idempotence=False))
 
@@ -394,9 +567,14 @@ def retries():
 
 def internal_topics():
     ops = [
-        *sent(0), joins(FIRST), at(201, given(FIRST, 0, 0)), at(202, processes(FIRST, 0)),
-        at(203, commits(FIRST, 1)), joins(SECOND), at(210, fetches(SECOND, 0, asked_s=209)),
-    ]  # fmt: skip
+        *sent(0),
+        joins(FIRST),
+        at(201, given(FIRST, 0, 0)),
+        at(202, processes(FIRST, 0)),
+        at(203, commits(FIRST, 1)),
+        joins(SECOND),
+        at(210, fetches(SECOND, 0, asked_s=209)),
+    ]
     settings = {"replication_factor": 3, "min_isr": 1, "unclean_election": True}
     meta = {"internal_topics": {"__consumer_offsets": settings}}
     for name, ruling, coordinators in (
@@ -410,10 +588,14 @@ def internal_topics():
 
 def early_commits():
     ops = [
-        *sent(0, 1), joins(FIRST, "before-processing"), joins(SECOND, "before-processing"),
-        at(205, given(FIRST, 0, 0, 1)), at(206, commits(FIRST, 2)), at(207, processes(FIRST, 0)),
+        *sent(0, 1),
+        joins(FIRST, "before-processing"),
+        joins(SECOND, "before-processing"),
+        at(205, given(FIRST, 0, 0, 1)),
+        at(206, commits(FIRST, 2)),
+        at(207, processes(FIRST, 0)),
         read(0, 1),
-    ]  # fmt: skip
+    ]
     for name, ruling, exits in (
         ("its member was killed", permitted("member-exit"), {FIRST: 208, SECOND: 800}),
         ("another member was killed", FORBIDDEN, {FIRST: 800, SECOND: 208}),
@@ -428,18 +610,29 @@ def early_commits():
 
 # Offset 1 is sent before the commit, but the group had already passed offset 0.
 AFTER_FIRST_COMMIT = [
-    *sent(0, 1, 2), joins(FIRST), at(203, given(FIRST, 0, 0)), at(204, processes(FIRST, 0)),
-    at(205, commits(FIRST, 1)), at(206, given(FIRST, 1, 2)), at(207, processes(FIRST, 2, op=1)),
-    at(208, commits(FIRST, 3)), read(0, 1, 2),
-]  # fmt: skip
+    *sent(0, 1, 2),
+    joins(FIRST),
+    at(203, given(FIRST, 0, 0)),
+    at(204, processes(FIRST, 0)),
+    at(205, commits(FIRST, 1)),
+    at(206, given(FIRST, 1, 2)),
+    at(207, processes(FIRST, 2, op=1)),
+    at(208, commits(FIRST, 3)),
+    read(0, 1, 2),
+]
 
 
 def resets_to_the_end():
     def starts_at_1(*earlier):
         return [
-            *sent(0, 1), joins(FIRST), *earlier, at(205, given(FIRST, 0, 1)),
-            at(206, processes(FIRST, 1)), at(207, commits(FIRST, 2)), read(0, 1),
-        ]  # fmt: skip
+            *sent(0, 1),
+            joins(FIRST),
+            *earlier,
+            at(205, given(FIRST, 0, 1)),
+            at(206, processes(FIRST, 1)),
+            at(207, commits(FIRST, 2)),
+            read(0, 1),
+        ]
 
     for name, reset, ruling, ops in (
         ("before the first commit", "latest", permitted("no-commit"), starts_at_1()),
@@ -458,66 +651,103 @@ def late_requests_that_must_be_fenced():
 
     ops = [*late_requests.COMMITS, joins(SECOND), fetches(SECOND, 3, asked_s=5.5)]
     for name, ruling, callbacks in (
-        ("before the partition moved", [("permitted", "")],
-         [callback(4.6, FIRST, "revoked"), callback(4.8, SECOND, "assigned")]),
-        ("after the partition moved", FORBIDDEN,
-         [callback(4.2, FIRST, "revoked"), callback(4.4, SECOND, "assigned")]),
-    ):  # fmt: skip
+        (
+            "before the partition moved",
+            [("permitted", "")],
+            [callback(4.6, FIRST, "revoked"), callback(4.8, SECOND, "assigned")],
+        ),
+        (
+            "after the partition moved",
+            FORBIDDEN,
+            [callback(4.2, FIRST, "revoked"), callback(4.4, SECOND, "assigned")],
+        ),
+    ):
         yield case(
-            f"a held commit is accepted {name}", "lost-commit", ruling, [*ops, *callbacks],
+            f"a held commit is accepted {name}",
+            "lost-commit",
+            ruling,
+            [*ops, *callbacks],
             journals(request_fault("hold", "OffsetCommit", "member-200", 4.5)),
             timeline=late_requests.LATE_COMMIT,
-        )  # fmt: skip
+        )
     failed = [txn("ok", 1, 0), txn("ok", 1, 1), txn("info", 1, 2)]
     for client, ruling in (("librdkafka:2.16.0", [("permitted", "")]), ("java:4.3.1", FORBIDDEN)):
         yield case(
-            f"a late EndTxn ends the next transaction of {client}", "client-gave-up", ruling,
-            [*failed, fatal(1, "INVALID_TXN_STATE: odd", op=2)], {}, {"client": client},
+            f"a late EndTxn ends the next transaction of {client}",
+            "client-gave-up",
+            ruling,
+            [*failed, fatal(1, "INVALID_TXN_STATE: odd", op=2)],
+            {},
+            {"client": client},
             timeline=late_requests.held(1, "EndTxn", 1.2, 2.4) | {"clients": [ended(1, 0)]},
-        )  # fmt: skip
+        )
 
 
 def owners():
     old, new = owning.Tenure(200, 100, 110), owning.Tenure(201, 108, 120)
     refused = member_event(111, 200, "instance-fenced", "FENCED_INSTANCE_ID")
     for name, code, fault in (
-        ("the coordinator was paused", "coordinator-fault",
-         Fault("broker_pause", 101, 107, victims=(3,))),
-        ("a heartbeat of a member was held", "group-hit",
-         request_fault("hold", "Heartbeat", "member-200", 106)),
+        (
+            "the coordinator was paused",
+            "coordinator-fault",
+            Fault("broker_pause", 101, 107, victims=(3,)),
+        ),
+        (
+            "a heartbeat of a member was held",
+            "group-hit",
+            request_fault("hold", "Heartbeat", "member-200", 106),
+        ),
         ("another broker was paused", None, Fault("broker_pause", 101, 107)),
-        ("the coordinator was paused long before", None,
-         Fault("broker_pause", 11, 17, victims=(3,))),
-        ("a response to Produce was delayed", None,
-         request_fault("delay", "Produce", "producer-1", 106)),
-    ):  # fmt: skip
+        (
+            "the coordinator was paused long before",
+            None,
+            Fault("broker_pause", 11, 17, victims=(3,)),
+        ),
+        (
+            "a response to Produce was delayed",
+            None,
+            request_fault("delay", "Produce", "producer-1", 106),
+        ),
+    ):
         ruling = permitted(code) if code else FORBIDDEN
         yield owning.ownership_story(
-            f"two owners and a fenced static member, if {name}", old, new, ops=[refused],
-            finds=None, files=journals(fault),
+            f"two owners and a fenced static member, if {name}",
+            old,
+            new,
+            ops=[refused],
+            finds=None,
+            files=journals(fault),
             rulings={"double-owner": ruling, "static-reassignment": ruling},
-        )  # fmt: skip
+        )
     for name, ruling, until_s in (
         ("ended", FORBIDDEN, 107),
         ("lasted", permitted("client-report"), 399),
     ):
         yield owning.ownership_story(
             f"two owners for five minutes, and the pause of the coordinator {name}",
-            owning.Tenure(200, 90, 400, "lost"), owning.Tenure(201, 105, 410), finds=None,
+            owning.Tenure(200, 90, 400, "lost"),
+            owning.Tenure(201, 105, 410),
+            finds=None,
             files=journals(Fault("broker_pause", 101, until_s, victims=(3,))),
             rulings={"double-owner": ruling},
-        )  # fmt: skip
+        )
     yield owning.ownership_story(
-        "a hit on a third member does not explain two owners", old, new, finds=None,
+        "a hit on a third member does not explain two owners",
+        old,
+        new,
+        finds=None,
         files=journals(request_fault("hold", "Heartbeat", "member-207", 106)),
         rulings={"double-owner": FORBIDDEN},
-    )  # fmt: skip
+    )
     yield owning.ownership_story(
-        "faults on the coordinator leave no time to find two owners", old, finds=None,
+        "faults on the coordinator leave no time to find two owners",
+        old,
+        finds=None,
         files=journals(Fault("broker_pause", 11, 99, victims=(3,))),
-        meta=under(load_s=100) | {"workload": "consumer_group"}, shares={"double-owner": 0.1},
+        meta=under(load_s=100) | {"workload": "consumer_group"},
+        shares={"double-owner": 0.1},
         reasons=["The checker double-owner could have failed in only 10% of the load"],
-    )  # fmt: skip
+    )
 
 
 def share_groups():
@@ -527,37 +757,64 @@ def share_groups():
     for at_s, ruling in ((20, permitted("deposed-leader")), (400, FORBIDDEN)):
         accepted = sharing.Delivery(0, 200, at_s)
         yield sharing.share_story(
-            f"an accepted record comes back {at_s - 9} s after an election", 1, accepted,
-            sharing.Delivery(0, 201, at_s + 1, count=2), finds=None, files=files,
-            meta=under(load_s=100), rulings={"share-redelivery": ruling},
+            f"an accepted record comes back {at_s - 9} s after an election",
+            1,
+            accepted,
+            sharing.Delivery(0, 201, at_s + 1, count=2),
+            finds=None,
+            files=files,
+            meta=under(load_s=100),
+            rulings={"share-redelivery": ruling},
             shares={"share-redelivery": 0.93},
-        )  # fmt: skip
+        )
     released = sharing.Delivery(0, 200, 100, ack="release")
     for name, ruling, fault in (
-        ("two responses to a member were dropped", permitted("share-hit"),
-         request_fault("drop", "ShareFetch", "member-201", 101, 102)),
-        ("one response to a member was dropped", FORBIDDEN,
-         request_fault("drop", "ShareFetch", "member-201", 101)),
-        ("responses to a member were only delayed", FORBIDDEN,
-         request_fault("delay", "ShareFetch", "member-201", 101, 102)),
-        ("responses to Produce were dropped", FORBIDDEN,
-         request_fault("drop", "Produce", "producer-1", 101, 102)),
+        (
+            "two responses to a member were dropped",
+            permitted("share-hit"),
+            request_fault("drop", "ShareFetch", "member-201", 101, 102),
+        ),
+        (
+            "one response to a member was dropped",
+            FORBIDDEN,
+            request_fault("drop", "ShareFetch", "member-201", 101),
+        ),
+        (
+            "responses to a member were only delayed",
+            FORBIDDEN,
+            request_fault("delay", "ShareFetch", "member-201", 101, 102),
+        ),
+        (
+            "responses to Produce were dropped",
+            FORBIDDEN,
+            request_fault("drop", "Produce", "producer-1", 101, 102),
+        ),
         ("the leader was paused", permitted("leader-fault"), Fault("broker_pause", 100.5, 103)),
         ("a follower was paused", FORBIDDEN, Fault("broker_pause", 100.5, 103, victims=(2,))),
-    ):  # fmt: skip
+    ):
         yield sharing.share_story(
-            f"a released record never comes back, and {name}", 1, released, finds=None,
-            files=journals(fault), rulings={"share-undelivered": ruling},
-        )  # fmt: skip
+            f"a released record never comes back, and {name}",
+            1,
+            released,
+            finds=None,
+            files=journals(fault),
+            rulings={"share-undelivered": ruling},
+        )
     # A second election brings the first leader's log back.
     ops = [*sent(0, from_s=100), at(206, info(2, 0)), read(0)]
     other = sharing.Delivery(0, 201, 208, producer=2)
     for name, ruling, leaders in ELECTIONS:
         yield sharing.share_story(
-            f"another record took the offset of a released one for a while, and {name}", 1,
-            replace(released, at_s=150), other, ops=ops, finds=None, meta=UNCLEAN_ON,
-            files=journals(KILL, **leaders), rulings={"share-undelivered": ruling},
-        )  # fmt: skip
+            f"another record took the offset of a released one for a while, and {name}",
+            1,
+            replace(released, at_s=150),
+            other,
+            ops=ops,
+            finds=None,
+            meta=UNCLEAN_ON,
+            files=journals(KILL, **leaders),
+            rulings={"share-undelivered": ruling},
+        )
 
 
 # -- compaction and retention ----------------------------------------------------------------------
@@ -567,23 +824,39 @@ def cleaners():
     old, new, gone, other = compaction.A0, compaction.A1, compaction.A_GONE, compaction.B1
     kept = [stored(1, new), stored(2, other)]
     lacking = {
-        "ops": [at(200, ok(*old, 0)), at(201, ok(*new, 1)), at(202, ok(*other, 2)),
-                final(Rec(*new, 1), Rec(*other, 2))],
+        "ops": [
+            at(200, ok(*old, 0)),
+            at(201, ok(*new, 1)),
+            at(202, ok(*other, 2)),
+            final(Rec(*new, 1), Rec(*other, 2)),
+        ],
         "disks": replicas(kept, [stored(0, old), stored(2, other)], kept),
-    }  # fmt: skip
+    }
     returned = {
-        "ops": [at(200, ok(*old, 0)), at(201, ok(*gone, 1)), at(202, ok(*other, 2)),
-                final(Rec(*old, 0), Rec(*other, 2))],
+        "ops": [
+            at(200, ok(*old, 0)),
+            at(201, ok(*gone, 1)),
+            at(202, ok(*other, 2)),
+            final(Rec(*old, 0), Rec(*other, 2)),
+        ],
         "disks": replicas([stored(0, old), stored(2, other)]),
-    }  # fmt: skip
+    }
     same = {"topic": compacted(), "ends": [end(high=3)]}
     for name, ruling, meta, files in (
-        ("an unclean election", permitted("unclean-election"), UNCLEAN_ON,
-         journals(leaders=unclean(190, 205))),
+        (
+            "an unclean election",
+            permitted("unclean-election"),
+            UNCLEAN_ON,
+            journals(leaders=unclean(190, 205)),
+        ),
         ("unclean election on, and no election", FORBIDDEN, UNCLEAN_ON, journals()),
-        ("Kafka 3.6 and a power loss with a full ISR", FORBIDDEN, OLD_KAFKA,
-         journals(Fault("power_loss", 204, 207, cut=0))),
-    ):  # fmt: skip
+        (
+            "Kafka 3.6 and a power loss with a full ISR",
+            FORBIDDEN,
+            OLD_KAFKA,
+            journals(Fault("power_loss", 204, 207, cut=0)),
+        ),
+    ):
         title = f"a follower lacks a last value, with {name}"
         yield case(title, "lost-last-value", ruling, files=files, meta=meta, **lacking, **same)
     for name, ruling, leaders in (
@@ -591,33 +864,52 @@ def cleaners():
         ("no leader change", FORBIDDEN, ((0, FULL),)),
     ):
         yield case(
-            f"every replica lacks a tombstone, with acks=1 and {name}", "deleted-key-returned",
-            ruling, files=journals(leaders=leaders), meta=under(acks="1"), **returned, **same,
-        )  # fmt: skip
+            f"every replica lacks a tombstone, with acks=1 and {name}",
+            "deleted-key-returned",
+            ruling,
+            files=journals(leaders=leaders),
+            meta=under(acks="1"),
+            **returned,
+            **same,
+        )
     for name, kind, leaders in (
         ("that broker was away then", "after-outage", ((0, FULL), (199, (1, 3)), (209, FULL))),
         ("another broker was away then", "some-replicas", ((0, FULL), (199, (1, 2)), (209, FULL))),
         ("that broker was away long before", "some-replicas", ((0, FULL), (5, (1, 3)), (8, FULL))),
     ):
         yield replace(
-            case(f"one broker lacks a last value, and {name}", "lost-last-value", FORBIDDEN,
-                 files=journals(leaders=leaders), **lacking, **same),
+            case(
+                f"one broker lacks a last value, and {name}",
+                "lost-last-value",
+                FORBIDDEN,
+                files=journals(leaders=leaders),
+                **lacking,
+                **same,
+            ),
             kinds={"lost-last-value": [kind]},
-        )  # fmt: skip
+        )
     reread = [
-        ok(*old, 0), ok(*gone, 1), ok(*other, 2),
+        ok(*old, 0),
+        ok(*gone, 1),
+        ok(*other, 2),
         at(50, event(9, "seek", topic="orders", partition=0, offset=0)),
-        at(51, poll(9, 0, Rec(*old, 0), Rec(*other, 2))), final(Rec(*other, 2)),
-    ]  # fmt: skip
+        at(51, poll(9, 0, Rec(*old, 0), Rec(*other, 2))),
+        final(Rec(*other, 2)),
+    ]
     for name, ruling, fault in (
         ("its leader was paused", [], Fault("broker_pause", 44, 48)),
         ("a response was delayed", FORBIDDEN, request_fault("delay", "Produce", "producer-1", 50)),
     ):
         yield case(
-            f"a quick reread misses a tombstone, and {name}", "deleted-key-returned", ruling,
-            reread, journals(fault), topic=compacted(**{"delete.retention.ms": "10000"}),
-            ends=[end(high=3)], disks=replicas([stored(2, other)]),
-        )  # fmt: skip
+            f"a quick reread misses a tombstone, and {name}",
+            "deleted-key-returned",
+            ruling,
+            reread,
+            journals(fault),
+            topic=compacted(**{"delete.retention.ms": "10000"}),
+            ends=[end(high=3)],
+            disks=replicas([stored(2, other)]),
+        )
 
 
 def deletions():
@@ -633,25 +925,46 @@ def deletions():
     ):
         yield expiring_case(
             f"a record that is kept for an hour is deleted at once, and {name}",
-            "unjustified-deletion", ruling, 4, log_start("leader", 4, 10), topic=expiring(3600),
+            "unjustified-deletion",
+            ruling,
+            4,
+            log_start("leader", 4, 10),
+            topic=expiring(3600),
             files=journals(fault),
-        )  # fmt: skip
+        )
     alone = ((0, FULL), (100, (1,)), (103, FULL))
     for name, ruling, files in (
-        ("it crashed while it was alone in the ISR", permitted("replica-crash"),
-         journals(Fault("broker_kill", 101, 102), leaders=alone)),
+        (
+            "it crashed while it was alone in the ISR",
+            permitted("replica-crash"),
+            journals(Fault("broker_kill", 101, 102), leaders=alone),
+        ),
         ("it was alone in the ISR and never crashed", FORBIDDEN, journals(leaders=alone)),
-        ("it crashed before the request", FORBIDDEN,
-         journals(Fault("broker_kill", 1, 2), leaders=alone)),
-        ("a response was delayed", FORBIDDEN,
-         journals(request_fault("delay", "Produce", "producer-1", 500))),
-        ("it may have been deposed", [],
-         journals(Fault("partition", 490, 499), leaders=((0, FULL), (494, (2, 3))))),
-    ):  # fmt: skip
+        (
+            "it crashed before the request",
+            FORBIDDEN,
+            journals(Fault("broker_kill", 1, 2), leaders=alone),
+        ),
+        (
+            "a response was delayed",
+            FORBIDDEN,
+            journals(request_fault("delay", "Produce", "producer-1", 500)),
+        ),
+        (
+            "it may have been deposed",
+            [],
+            journals(Fault("partition", 490, 499), leaders=((0, FULL), (494, (2, 3)))),
+        ),
+    ):
         yield expiring_case(
-            f"a leader starts below a confirmed DeleteRecords, and {name}", "undeleted-record",
-            ruling, 2, *retention.confirmed(4, 10), log_start("leader", 2, 500), files=files,
-        )  # fmt: skip
+            f"a leader starts below a confirmed DeleteRecords, and {name}",
+            "undeleted-record",
+            ruling,
+            2,
+            *retention.confirmed(4, 10),
+            log_start("leader", 2, 500),
+            files=files,
+        )
 
 
 STORIES = (

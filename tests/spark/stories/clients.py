@@ -49,18 +49,24 @@ def ended(
 ) -> dict[str, Any]:
     """Return how a client ended, at 80 s; with 0 it did so because it was asked to."""
     return {
-        "process": process, "role": role, "txn_timeout_s": timeout_s, "exit_code": code,
-        "asked_to_stop": code == 0 if asked is None else asked, "killed": killed,
+        "process": process,
+        "role": role,
+        "txn_timeout_s": timeout_s,
+        "exit_code": code,
+        "asked_to_stop": code == 0 if asked is None else asked,
+        "killed": killed,
         "ended_ns": 80 * S,
-    }  # fmt: skip
+    }
 
 
 def explained(process: int, family: str, from_s: float, to_s: float) -> dict[str, Any]:
     """Return when faults explain a family of errors."""
     return {
-        "process": process, "family": family, "begins_ns": [round(from_s * S)],
+        "process": process,
+        "family": family,
+        "begins_ns": [round(from_s * S)],
         "ends_ns": [round(to_s * S)],
-    }  # fmt: skip
+    }
 
 
 # fmt: off

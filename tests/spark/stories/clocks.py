@@ -17,8 +17,17 @@ STORIES = (
             ops=[txn("info", 1, 0), fatal(1, "_FENCED: Local: fenced", op=0)],
             timeline={"clients": [ended(1, 0, timeout_s=20.0) | shift]},
             finds=[
-                row("client-gave-up", kind, topic=None, partition=None, process=1, at_s=1,
-                    error="_FENCED", words="_FENCED: Local: fenced", open_s="1.0"),
+                row(
+                    "client-gave-up",
+                    kind,
+                    topic=None,
+                    partition=None,
+                    process=1,
+                    at_s=1,
+                    error="_FENCED",
+                    words="_FENCED: Local: fenced",
+                    open_s="1.0",
+                ),
             ],
         )
         for when, kind, shift in (
@@ -38,9 +47,16 @@ STORIES = (
         why="message.timestamp.after.max.ms",
         ops=[refused(info(1, 0), "INVALID_TIMESTAMP")],
         finds=[
-            row("unexplained-answer", "settings", value=(1, 0), process=1, at_s=0.5,
-                error="INVALID_TIMESTAMP", to="send"),
+            row(
+                "unexplained-answer",
+                "settings",
+                value=(1, 0),
+                process=1,
+                at_s=0.5,
+                error="INVALID_TIMESTAMP",
+                to="send",
+            ),
         ],
         reasons=["unexplained-answer: 1 error response is not explained by any fault."],
     ),
-)  # fmt: skip
+)

@@ -25,11 +25,15 @@ def voter(node: int, high_watermark: int, *batches: tuple[int, int]) -> list[dic
     """Return a voter's metadata log, given the epoch and CRC of the batch at each offset."""
     return [
         {
-            "topic": "", "node": node, "offset": offset, "epoch": epoch, "crc": crc,
+            "topic": "",
+            "node": node,
+            "offset": offset,
+            "epoch": epoch,
+            "crc": crc,
             "high_watermark": high_watermark,
         }
         for offset, (epoch, crc) in enumerate(batches)
-    ]  # fmt: skip
+    ]
 
 
 def left_open(*, epoch: int = 0, then: bytes = b"") -> Disks:
@@ -53,10 +57,14 @@ def coordinators(*known: dict[str, Any], asked_s: float = 100) -> dict[str, Any]
 
 def coordinated(*, due_s: float | None = None, **more: Any) -> dict[str, Any]:
     known = {
-        "topic": TOPIC, "producer_id": 7, "producer_epoch": 0, "transactional_id": "seven",
-        "state": "CompleteCommit", "partitions": [],
+        "topic": TOPIC,
+        "producer_id": 7,
+        "producer_epoch": 0,
+        "transactional_id": "seven",
+        "state": "CompleteCommit",
+        "partitions": [],
         "due_ns": None if due_s is None else round(due_s * S),
-    }  # fmt: skip
+    }
     return {**known, **more}
 
 
@@ -67,10 +75,17 @@ def hangs(kind: str, *, state: str | None = None, epoch: int = 0) -> dict[str, A
         known = {"transactional_id": "seven", "state": state}
     return dict(
         row(
-            "hanging-transaction", kind, offset=4, producer_id="7", producer_epoch=str(epoch),
-            last_offset="5", batches="1", broker="1", **known,
+            "hanging-transaction",
+            kind,
+            offset=4,
+            producer_id="7",
+            producer_epoch=str(epoch),
+            last_offset="5",
+            batches="1",
+            broker="1",
+            **known,
         )
-    )  # fmt: skip
+    )
 
 
 def story(title: str, why: str, finds: Sequence[Any] = (), **more: Any) -> Story:
@@ -98,9 +113,12 @@ def refused(batches: int, kind: str | None = None) -> dict[str, Any]:
 
 def elected(epoch: int, node: int, told_by: str = "") -> dict[str, Any]:
     return {
-        "topic": "", "epoch": epoch, "node": node, "told_by": told_by or f"node {node}",
+        "topic": "",
+        "epoch": epoch,
+        "node": node,
+        "told_by": told_by or f"node {node}",
         "at_utc": "2026-11-22 12:00:00.000",
-    }  # fmt: skip
+    }
 
 
 WHOLE = missing(None, partition=None)

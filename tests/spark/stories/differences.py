@@ -31,10 +31,20 @@ def other_epoch(codec: int) -> Disks:
 def parted(kind: str) -> Row:
     """Return what is found on the disks of `other_epoch`."""
     return row(
-        "replica-divergence", kind, offset=5, last_offset="9", value=(1, 5), process=1, broker="1",
-        epoch="1", holds="1:5 1:6 1:7 1:8 1:9", other_broker="2", other_epoch="0",
-        other_holds="2:0 2:1 2:2 2:3 2:4", other_value=of(2, 0),
-    )  # fmt: skip
+        "replica-divergence",
+        kind,
+        offset=5,
+        last_offset="9",
+        value=(1, 5),
+        process=1,
+        broker="1",
+        epoch="1",
+        holds="1:5 1:6 1:7 1:8 1:9",
+        other_broker="2",
+        other_epoch="0",
+        other_holds="2:0 2:1 2:2 2:3 2:4",
+        other_value=of(2, 0),
+    )
 
 
 def led_on_in_its_epoch() -> Disks:
@@ -59,31 +69,59 @@ def ended_otherwise(kind: str, *causes: dict[str, Any]) -> Story:
         timeline={"loss_causes": [cause_of_loss(**cause) for cause in causes]},
         finds=[
             row(
-                "lost-write", kind, offset=0, value=(1, 0), process=1, at_s=0.5,
-                acked_offset="0", complete_ns="500000000", invoke_ns="0", polled="0",
-                producer="1", sequence="0", held_by="1,2,3", lacking="", cut_epoch="0",
-                marker="abort", marker_at="1", **told,
+                "lost-write",
+                kind,
+                offset=0,
+                value=(1, 0),
+                process=1,
+                at_s=0.5,
+                acked_offset="0",
+                complete_ns="500000000",
+                invoke_ns="0",
+                polled="0",
+                producer="1",
+                sequence="0",
+                held_by="1,2,3",
+                lacking="",
+                cut_epoch="0",
+                marker="abort",
+                marker_at="1",
+                **told,
             )
         ],
-    )  # fmt: skip
+    )
 
 
 def lost_at(kind: str, offset: int, at_s: float, **told: str) -> Row:
     """Return the loss of what producer 2 first sent, which was acknowledged at this offset."""
     facts: dict[str, Any] = {
-        "invoke_ns": f"{(at_s - 0.5) * 1e9:.0f}", "complete_ns": f"{at_s * 1e9:.0f}",
-        "acked_offset": str(offset), "polled": "0", "producer": "2", "sequence": "0", **told,
-    }  # fmt: skip
+        "invoke_ns": f"{(at_s - 0.5) * 1e9:.0f}",
+        "complete_ns": f"{at_s * 1e9:.0f}",
+        "acked_offset": str(offset),
+        "polled": "0",
+        "producer": "2",
+        "sequence": "0",
+        **told,
+    }
     return row("lost-write", kind, offset=offset, value=(2, 0), process=2, at_s=at_s, **facts)
 
 
 def two_acked_at(offset: int, at_s: float) -> Row:
     """Return that producer 2's first record and one of producer 1 have the same offset."""
     return row(
-        "inconsistent-offsets", "acks", offset=offset, value=(2, 0), process=2, at_s=at_s,
-        producer="2", sequence="0", read_value=of(1, offset), other_producer="1",
-        other_sequence=str(offset), other_value=of(1, offset),
-    )  # fmt: skip
+        "inconsistent-offsets",
+        "acks",
+        offset=offset,
+        value=(2, 0),
+        process=2,
+        at_s=at_s,
+        producer="2",
+        sequence="0",
+        read_value=of(1, offset),
+        other_producer="1",
+        other_sequence=str(offset),
+        other_value=of(1, offset),
+    )
 
 
 def lost_to_another(kind: str, what: str, *causes: dict[str, Any], offset: int = 5) -> Story:

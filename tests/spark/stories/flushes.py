@@ -21,9 +21,14 @@ def case(title, *ops, split_batches=False, **more):
 
 def early(outcome, offset):
     return row(
-        "early-flush", offset=offset, value=(1, 1), process=1, at_s=1, type=outcome,
+        "early-flush",
+        offset=offset,
+        value=(1, 1),
+        process=1,
+        at_s=1,
+        type=outcome,
         complete_ns="3500000000",
-    )  # fmt: skip
+    )
 
 
 STORIES = (

@@ -21,8 +21,13 @@ def files(*lines, then=(1, (1, 2), 0), logged=(), ahead_s=0):
     return {
         "timeline.jsonl": [
             {
-                "topic": "orders", "partition": 0, "leader": leader, "isr": isr,
-                "replicas": [1, 2, 3], "version": version, "leader_epoch": epoch,
+                "topic": "orders",
+                "partition": 0,
+                "leader": leader,
+                "isr": isr,
+                "replicas": [1, 2, 3],
+                "version": version,
+                "leader_epoch": epoch,
                 **dict.fromkeys(("time_ns", "asked_ns", "held_ns"), at_s * S),
             }
             for at_s, version, leader, isr, epoch in states
@@ -39,7 +44,7 @@ def files(*lines, then=(1, (1, 2), 0), logged=(), ahead_s=0):
                 "server.log": [f"[{in_utc(15_000)}] INFO {text}\n" for text in logged if node == 2],
             }.items()
         },
-    }  # fmt: skip
+    }
 
 
 def broken(anomaly, kind, at_s, broker="2", epoch="0", **more):
@@ -79,7 +84,8 @@ STORIES = (
         title="a follower may not truncate a committed record",
         why="KIP-101",
         files=files(
-            reading(1, 10, 5), reading(2, 11, 5),
+            reading(1, 10, 5),
+            reading(2, 11, 5),
             logged=["[UnifiedLog partition=orders-0, dir=/data] Truncating to offset 4"],
         ),
         finds=broken("committed-truncation", "truncated", LOGGED_S, offset=4),
@@ -98,7 +104,11 @@ STORIES = (
         why="KIP-595",
         files=files(logged=[VOTE.format(1), VOTE.format(3)]),
         finds=broken(
-            "unsafe-quorum", "second-vote", LOGGED_S, epoch="4", topic="__cluster_metadata",
+            "unsafe-quorum",
+            "second-vote",
+            LOGGED_S,
+            epoch="4",
+            topic="__cluster_metadata",
             offset=9,
         ),
     ),
@@ -111,4 +121,4 @@ STORIES = (
         ),
         finds=broken("derived-state-divergence", "producers", 11, offset=5),
     ),
-)  # fmt: skip
+)

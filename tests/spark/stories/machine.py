@@ -36,10 +36,14 @@ def step(by_s, at_s):
 
 def during(story, what, anomaly, ruling, *events, **more):
     return replace(
-        story, title=f"the machine {what}: {story.title}", why=WHY, finds=None,
-        rulings={anomaly: ruling}, files={**story.files, "machine.jsonl": list(events)},
+        story,
+        title=f"the machine {what}: {story.title}",
+        why=WHY,
+        finds=None,
+        rulings={anomaly: ruling},
+        files={**story.files, "machine.jsonl": list(events)},
         **{"reasons": (), **more},
-    )  # fmt: skip
+    )
 
 
 def titled(module, words):

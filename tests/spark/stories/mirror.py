@@ -24,40 +24,64 @@ def log(side, text):
     """A character is an offset. `.` has no record, a capital is aborted, and `é` is a changed e."""
     return [
         {
-            **PLACE, "side": side, "offset": offset, "id": ord(each.lower().replace("é", "e")),
-            "content": int(each == "é"), "timestamp_ms": 1, "is_committed": each.islower(),
+            **PLACE,
+            "side": side,
+            "offset": offset,
+            "id": ord(each.lower().replace("é", "e")),
+            "content": int(each == "é"),
+            "timestamp_ms": 1,
+            "is_committed": each.islower(),
         }
         for offset, each in enumerate(text)
         if each != "."
-    ]  # fmt: skip
+    ]
 
 
 def case(
-    title, source, target, *finds, offsets=(), ruling=FORBIDDEN, lines=(), start=0, is_due=False,
+    title,
+    source,
+    target,
+    *finds,
+    offsets=(),
+    ruling=FORBIDDEN,
+    lines=(),
+    start=0,
+    is_due=False,
     **spec,
-):  # fmt: skip
+):
     """`offsets` have a kind, an upstream and a downstream, and are at 10 ms, 20 ms and so on."""
     translations = [
         {
-            **PLACE, "kind": kind, "group": None if kind == "sync" else "g", "upstream": upstream,
-            "downstream": downstream, "timestamp_ms": 10 * number, "position": number,
+            **PLACE,
+            "kind": kind,
+            "group": None if kind == "sync" else "g",
+            "upstream": upstream,
+            "downstream": downstream,
+            "timestamp_ms": 10 * number,
+            "position": number,
         }
         for number, (kind, upstream, downstream) in enumerate(offsets, 1)
-    ]  # fmt: skip
+    ]
     read = {
-        "event": "read", "time_ns": ns(400), "disaster_ms": 1000,
+        "event": "read",
+        "time_ns": ns(400),
+        "disaster_ms": 1000,
         "partitions": [{**PLACE, "start": start, "end": len(target), "is_due": is_due}],
-    }  # fmt: skip
+    }
     return Story(
-        title=f"a mirror: {title}", why="docs/guides/mirror.md", ops=filler(2), finds=finds,
+        title=f"a mirror: {title}",
+        why="docs/guides/mirror.md",
+        ops=filler(2),
+        finds=finds,
         meta={"mirror": {"release": "4.4.0", **spec}},
         rulings={finds[0]["anomaly"]: ruling} if finds else {},
         files={
-            **journals(), "mirror.jsonl": [*lines, read],
+            **journals(),
+            "mirror.jsonl": [*lines, read],
             RECORDS_FILE: parquet(log("source", source) + log("target", target), RECORDS),
             OFFSETS_FILE: parquet(translations, OFFSETS),
         },
-    )  # fmt: skip
+    )
 
 
 def found(anomaly, kind, offset, **detail):
@@ -69,35 +93,53 @@ def records():
     yield case("markers shift the offsets", "ab.cd.", "abcd")
     yield case("the end was not copied yet", "abcd", "ab")
     yield case(
-        "the end of an idle partition is missing", "abc", "ab",
-        found("lost", "skipped", 2, last_copied=1, target_start=0), is_due=True,
-    )  # fmt: skip
+        "the end of an idle partition is missing",
+        "abc",
+        "ab",
+        found("lost", "skipped", 2, last_copied=1, target_start=0),
+        is_due=True,
+    )
     yield case("a hole", "abc", "ac", found("lost", "skipped", 1, last_copied=2, target_start=0))
     yield case(
-        "the target has deleted a record", "ab", ".b",
-        found("lost", "deleted", 0, last_copied=1, target_start=1), start=1,
-    )  # fmt: skip
+        "the target has deleted a record",
+        "ab",
+        ".b",
+        found("lost", "deleted", 0, last_copied=1, target_start=1),
+        start=1,
+    )
     yield case("an aborted record has no copy", "aBc", "ac")
     yield case("an aborted record is copied", "aBc", "abc")
     yield case(
-        "it copies an aborted record with read_committed", "aBc", "abc",
-        found("altered", "aborted", 1, target_offset=1), reads_committed=True,
-    )  # fmt: skip
+        "it copies an aborted record with read_committed",
+        "aBc",
+        "abc",
+        found("altered", "aborted", 1, target_offset=1),
+        reads_committed=True,
+    )
     yield case(
-        "it copies an aborted record in exactly-once mode", "aBc", "abc",
-        found("altered", "aborted", 1, target_offset=1), is_exactly_once=True,
-    )  # fmt: skip
+        "it copies an aborted record in exactly-once mode",
+        "aBc",
+        "abc",
+        found("altered", "aborted", 1, target_offset=1),
+        is_exactly_once=True,
+    )
     yield case("a foreign record", "ab", "axb", found("altered", "phantom", None, target_offset=1))
     yield case("a changed record", "de", "dé", found("altered", "changed", 1, target_offset=1))
     yield case("an overtaken one", "abc", "acb", found("altered", "reordered", 1, target_offset=2))
     yield case(
-        "a restart repeats a record", "abc", "abbc",
-        found("duplicate", "at-least-once", 1, last_copy=2, times=2), ruling=PERMITTED,
-    )  # fmt: skip
+        "a restart repeats a record",
+        "abc",
+        "abbc",
+        found("duplicate", "at-least-once", 1, last_copy=2, times=2),
+        ruling=PERMITTED,
+    )
     yield case(
-        "a repeat in exactly-once mode", "abc", "abbc",
-        found("duplicate", "exactly-once", 1, last_copy=2, times=2), is_exactly_once=True,
-    )  # fmt: skip
+        "a repeat in exactly-once mode",
+        "abc",
+        "abbc",
+        found("duplicate", "exactly-once", 1, last_copy=2, times=2),
+        is_exactly_once=True,
+    )
     yield case("the repeat is aborted", "abc", "aB.bc.", is_exactly_once=True)
 
 
@@ -111,37 +153,50 @@ def translations():
     yield case("a group reads again, or resumes exactly", *logs, offsets=right)
     for kind in ("checkpoint", "group", "failover"):
         yield case(
-            f"a {kind} skips a record", *logs,
-            found("offset", kind, 3, group="g", skips=3, target_offset=3), offsets=[(kind, 3, 3)],
-        )  # fmt: skip
+            f"a {kind} skips a record",
+            *logs,
+            found("offset", kind, 3, group="g", skips=3, target_offset=3),
+            offsets=[(kind, 3, 3)],
+        )
     yield case("a group is ahead of it", "abcd", "ab", offsets=[("checkpoint", 4, 2)])
     yield case(
-        "a checkpoint is beyond the target's end", "abcd", "ab",
+        "a checkpoint is beyond the target's end",
+        "abcd",
+        "ab",
         found("offset", "checkpoint", 4, group="g", target_offset=3),
         offsets=[("checkpoint", 4, 3)],
-    )  # fmt: skip
+    )
     again = found("duplicate", "at-least-once", 0, last_copy=3, times=2)
     yield case(
-        "the source is lost while it copies again", "abc", "abca", again, ruling=PERMITTED,
+        "the source is lost while it copies again",
+        "abc",
+        "abca",
+        again,
+        ruling=PERMITTED,
         offsets=[("checkpoint", 1, 4)],
-    )  # fmt: skip
+    )
 
 
 def checkpoints():
     logs, back = ("abcd", "abcd"), [("checkpoint", 3, 3), ("checkpoint", 3, 1)]
     yield case(
-        "a checkpoint goes back", *logs,
-        found("checkpoint", "backward", 3, group="g", previous=3, target_offset=1), offsets=back,
-    )  # fmt: skip
+        "a checkpoint goes back",
+        *logs,
+        found("checkpoint", "backward", 3, group="g", previous=3, target_offset=1),
+        offsets=back,
+    )
     yield case("the group went back too", *logs, offsets=[back[0], ("checkpoint", 1, 1)])
     due = {"event": "checkpoint-due", "time_ns": 1, "since_ms": 25, "group": "g", "offset": 1}
     lines, first, late = [due | PLACE], ("sync", 0, 0), ("sync", 3, 3)
     synced = ("checkpoint", 1, 1), ("group", 1, 1)
     for kind, syncs in (("missing", [first]), ("lagging", [first, late])):
         yield case(
-            f"no checkpoint, of the kind {kind}", *logs, found("checkpoint", kind, 1, group="g"),
-            offsets=syncs, lines=lines,
-        )  # fmt: skip
+            f"no checkpoint, of the kind {kind}",
+            *logs,
+            found("checkpoint", kind, 1, group="g"),
+            offsets=syncs,
+            lines=lines,
+        )
     yield case("a due checkpoint came", *logs, offsets=[first, *synced], lines=lines)
     yield case(
         "a checkpoint is not synced",
@@ -207,10 +262,11 @@ def stops():
     yield case("an operator restarts a failed task", *logs, lines=[failed], restarts_tasks=True)
     stuck = {"event": "stuck", "time_ns": ns(350), "lacking": "records", "still_s": 120}
     yield case(
-        "it stops copying", *logs,
+        "it stops copying",
+        *logs,
         row("mirror-stuck", "records", partition=None, at_s=350, still_s="120.0"),
         lines=[stuck | {"topic": TOPIC}],
-    )  # fmt: skip
+    )
 
 
 STORIES = (*records(), *translations(), *checkpoints(), *restarts(), *stops())

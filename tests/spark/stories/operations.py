@@ -48,8 +48,16 @@ STORIES = (
         operations=requested(LEVEL, seen(80, (21,), healthy_s=60)),
         finds=[
             row(
-                "operation-stuck", "not-applied", topic=None, partition=None, at_s=80, fault="1",
-                what="level of metadata.version", requested="27", seen="21", healthy_s="60.0",
+                "operation-stuck",
+                "not-applied",
+                topic=None,
+                partition=None,
+                at_s=80,
+                fault="1",
+                what="level of metadata.version",
+                requested="27",
+                seen="21",
+                healthy_s="60.0",
             )
         ],
         reasons=["operation-stuck was found 1 time"],
@@ -76,4 +84,4 @@ STORIES = (
             *requested(MOVE, seen(11, NEW), seen(90, OLD, final=True), number=2),
         ],
     ),
-)  # fmt: skip
+)

@@ -15,9 +15,13 @@ ALL = 0, 1, 2, 3
 
 def stage(name, source, *sinks, guarantee="at-least-once"):
     return {
-        "name": name, "command": f"./{name}", "instances": 1, "inputs": source.split(","),
-        "outputs": list(sinks), "guarantee": guarantee,
-    }  # fmt: skip
+        "name": name,
+        "command": f"./{name}",
+        "instances": 1,
+        "inputs": source.split(","),
+        "outputs": list(sinks),
+        "guarantee": guarantee,
+    }
 
 
 def path(whole="at-least-once", pay="at-least-once", bill="at-least-once", **more):
@@ -42,45 +46,61 @@ def losses():
     yield of("every input passes", flow(ALL, ALL), meta=path(ONCE, ONCE, ONCE), finds=[])
     skipped, both = ("app-missing", "skipped", FORBIDDEN), [commit("pay", TOPIC, 4)]
     yield of(
-        "the second stage is not blamed for a gap in its input", flow((0, 1, 3), (0, 1, 3)),
-        skipped, meta=path(), more=[*both, commit("bill", LINK, 3)],
+        "the second stage is not blamed for a gap in its input",
+        flow((0, 1, 3), (0, 1, 3)),
+        skipped,
+        meta=path(),
+        more=[*both, commit("bill", LINK, 3)],
         finds=[input_row(*skipped[:2], 2, group="pay", committed_offset="4", stage="pay")],
-    )  # fmt: skip
+    )
     # The input is at offset 2 of the first topic, and at offset 3 of the link.
     shifted = flow((0, 0, 1, 2, 3), (0, 0, 1, 3))
     repeat = input_row("app-duplicate", "allowed", 0, output_topic=LINK, times="2", stage="pay")
     story = of(
-        "the second stage has committed past an input", shifted, skipped, meta=path(),
+        "the second stage has committed past an input",
+        shifted,
+        skipped,
+        meta=path(),
         more=[*both, commit("bill", LINK, 5)],
         finds=[
-            repeat, input_row(*skipped[:2], 2, group="bill", committed_offset="5", stage="bill"),
+            repeat,
+            input_row(*skipped[:2], 2, group="bill", committed_offset="5", stage="bill"),
         ],
-    )  # fmt: skip
+    )
     yield with_repeat(story)
     story = of(
-        "the second stage has not committed its offset of an input", shifted,
-        ("app-stuck", "stalled", FORBIDDEN), meta=path(), outcome="quiet",
+        "the second stage has not committed its offset of an input",
+        shifted,
+        ("app-stuck", "stalled", FORBIDDEN),
+        meta=path(),
+        outcome="quiet",
         more=[control(), *both, commit("bill", LINK, 3)],
-    )  # fmt: skip
+    )
     yield with_repeat(story)
     lossy = path("at-most-once", pay="at-most-once")
     yield of(
-        "a stage that is at most once loses an input", flow((0, 1, 3), (0, 1, 3)),
-        ("app-missing", "allowed", PERMITTED), meta=lossy,
-    )  # fmt: skip
+        "a stage that is at most once loses an input",
+        flow((0, 1, 3), (0, 1, 3)),
+        ("app-missing", "allowed", PERMITTED),
+        meta=lossy,
+    )
     dropped = ("app-missing", "dropped", FORBIDDEN)
     yield of(
-        "the stage after one that is at most once loses an input", flow(ALL, (0, 1, 3)), dropped,
-        meta=lossy, finds=[input_row(*dropped[:2], 2, stage="bill")],
-    )  # fmt: skip
+        "the stage after one that is at most once loses an input",
+        flow(ALL, (0, 1, 3)),
+        dropped,
+        meta=lossy,
+        finds=[input_row(*dropped[:2], 2, stage="bill")],
+    )
     stages = [stage("pay", TOPIC, LINK), stage("store", LINK, DUMP), stage("bill", LINK, OUTPUT)]
     yield of(
         "one of two readers of a link loses an input",
-        [*flow(ALL, ALL), outputs(0, 1, 3, topic=DUMP)], dropped,
+        [*flow(ALL, ALL), outputs(0, 1, 3, topic=DUMP)],
+        dropped,
         meta=spec(command=None, stages=stages, outputs=(OUTPUT, DUMP)),
         more=[control([OUTPUT], [DUMP])],
         finds=[input_row(*dropped[:2], 2, missing_from="the dump", stage="store")],
-    )  # fmt: skip
+    )
 
 
 def with_repeat(story):
@@ -102,15 +122,20 @@ def repeats():
             "app-duplicate", kind, 2, output_topic=topic, times=str(times), stage=name
         )
         yield of(
-            title, flow(link, end), ("app-duplicate", kind, PERMITTED if kind else FORBIDDEN),
-            meta=meta, finds=[found],
-        )  # fmt: skip
+            title,
+            flow(link, end),
+            ("app-duplicate", kind, PERMITTED if kind else FORBIDDEN),
+            meta=meta,
+            finds=[found],
+        )
     stages = [stage("a", TOPIC, "x"), stage("b", "x", LINK), stage("c", LINK, OUTPUT)]
     yield of(
-        "a copy is removed, and made again", [*flow(ALL, twice), outputs(*twice, topic="x")],
-        ("app-duplicate", None, FORBIDDEN), meta=spec(ONCE, command=None, stages=stages),
+        "a copy is removed, and made again",
+        [*flow(ALL, twice), outputs(*twice, topic="x")],
+        ("app-duplicate", None, FORBIDDEN),
+        meta=spec(ONCE, command=None, stages=stages),
         finds=[input_row("app-duplicate", None, 2, output_topic=OUTPUT, times="2", stage="c")],
-    )  # fmt: skip
+    )
 
 
 def others():
@@ -118,15 +143,19 @@ def others():
     place = {"output_topic": OUTPUT, "output_partition": "0", "output_offset": "2"}
     for name, link in (("pay", swapped), ("bill", ALL)):
         yield of(
-            f"{name} reorders two inputs", flow(link, swapped), overtaken, meta=path(ordered=True),
+            f"{name} reorders two inputs",
+            flow(link, swapped),
+            overtaken,
+            meta=path(ordered=True),
             finds=[input_row(*overtaken[:2], 1, **place, after_position="2", stage=name)],
-        )  # fmt: skip
+        )
     yield of("a later stage restores the order", flow(swapped, ALL), meta=path(ordered=True))
     yield of(
         "the first stage passes on a failed input",
-        [at(210, fail(1, 4)), *flow((*ALL, 4), (*ALL, 4))], ("app-phantom", "failed", FORBIDDEN),
+        [at(210, fail(1, 4)), *flow((*ALL, 4), (*ALL, 4))],
+        ("app-phantom", "failed", FORBIDDEN),
         meta=path(),
-    )  # fmt: skip
+    )
 
 
 def diamond(whole="at-least-once", *, join="at-least-once"):
@@ -147,29 +176,45 @@ def branches(left, end):
 def diamonds():
     both, gap = (0, 0, 1, 1, 2, 2, 3, 3), (0, 1, 3)
     yield of(
-        "the copies of two branches are no repeats", branches(ALL, both),
-        meta=diamond(join=ONCE), more=[control()], finds=[],
-    )  # fmt: skip
+        "the copies of two branches are no repeats",
+        branches(ALL, both),
+        meta=diamond(join=ONCE),
+        more=[control()],
+        finds=[],
+    )
     yield of(
-        "an exactly-once output has the copies of two branches", branches(ALL, (0, 1, 2, 2, 3)),
-        ("app-duplicate", None, FORBIDDEN), meta=diamond(ONCE), more=[control()],
+        "an exactly-once output has the copies of two branches",
+        branches(ALL, (0, 1, 2, 2, 3)),
+        ("app-duplicate", None, FORBIDDEN),
+        meta=diamond(ONCE),
+        more=[control()],
         finds=[input_row("app-duplicate", None, 2, output_topic=OUTPUT, times="2", stage="join")],
-    )  # fmt: skip
+    )
     dropped = ("app-missing", "dropped", FORBIDDEN)
     lost = [input_row(*dropped[:2], 2, missing_from="'l2'", stage="left")]
     for title, end in (("the other branch hides", ALL), ("a join by key passes on", gap)):
         yield of(
-            f"{title} the loss of a branch", branches(gap, end), dropped, meta=diamond(),
-            more=[control()], finds=lost,
-        )  # fmt: skip
+            f"{title} the loss of a branch",
+            branches(gap, end),
+            dropped,
+            meta=diamond(),
+            more=[control()],
+            finds=lost,
+        )
     yield of(
-        "a branch has not committed an input that it lacks", branches(gap, ALL), meta=diamond(),
-        more=[control(), commit("left", "l", 2)], finds=[],
-    )  # fmt: skip
+        "a branch has not committed an input that it lacks",
+        branches(gap, ALL),
+        meta=diamond(),
+        more=[control(), commit("left", "l", 2)],
+        finds=[],
+    )
     yield of(
-        "a branch that filters in the baseline may do so later", branches((0, 3), ALL),
-        meta=diamond(), more=[control()], finds=[],
-    )  # fmt: skip
+        "a branch that filters in the baseline may do so later",
+        branches((0, 3), ALL),
+        meta=diamond(),
+        more=[control()],
+        finds=[],
+    )
 
 
 STORIES = (*losses(), *repeats(), *others(), *diamonds())

@@ -10,9 +10,13 @@ NOT_COORDINATOR = 16
 
 def commit(offset, partition, *fetched, error_code=0):
     line = {
-        "group": "tenant", "topic": TOPIC, "partition": partition, "offset": offset,
-        "time_ns": ns(offset), "error_code": error_code,
-    }  # fmt: skip
+        "group": "tenant",
+        "topic": TOPIC,
+        "partition": partition,
+        "offset": offset,
+        "time_ns": ns(offset),
+        "error_code": error_code,
+    }
     read = {"fetched": dict(zip("01", fetched, strict=False)), "fetched_ns": ns(offset + 0.5)}
     return line | read if fetched else line
 
@@ -20,9 +24,13 @@ def commit(offset, partition, *fetched, error_code=0):
 def history(third_error, last_read):
     """Commit 3 fails, and commit 4 is acknowledged in its place."""
     return [
-        commit(1, 0, 1, -1), commit(2, 1, 1, 2), commit(3, 0, error_code=third_error),
-        commit(4, 0), commit(5, 1, last_read, 5), commit(6, 0, 6, 5),
-    ]  # fmt: skip
+        commit(1, 0, 1, -1),
+        commit(2, 1, 1, 2),
+        commit(3, 0, error_code=third_error),
+        commit(4, 0),
+        commit(5, 1, last_read, 5),
+        commit(6, 0, 6, 5),
+    ]
 
 
 def lost(**fetched):
@@ -32,7 +40,10 @@ def lost(**fetched):
 
 STORIES = tuple(
     Story(
-        title=f"a probed commit {what}", why=WHY, finds=finds, files={"commits.jsonl": lines},
+        title=f"a probed commit {what}",
+        why=WHY,
+        finds=finds,
+        files={"commits.jsonl": lines},
         rulings={"lost-commit": [("forbidden", "")] * len(finds)},
     )
     for what, lines, finds in (
@@ -42,4 +53,4 @@ STORIES = tuple(
         ("is replaced by an abandoned request", history(None, 3), []),
         ("is replaced by a rejected request", history(NOT_COORDINATOR, 3), lost(fetched="3")),
     )
-)  # fmt: skip
+)

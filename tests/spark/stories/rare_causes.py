@@ -19,11 +19,19 @@ def retries():
     for name, ruling, sent_s, files in (
         ("as clients began", permitted("partition-start"), 2, journals()),
         ("on a quiet partition", UNDECIDED, 200, journals()),
-        ("as a follower left the ISR", permitted("isr-shrink"), 200,
-         journals(leaders=((0, FULL), (200, (1, 2))))),
-        ("after its leader was replaced", permitted("election"), 200,
-         journals(killed, leaders=((0, FULL), (195, (1, 2)), (199, (2,))))),
-    ):  # fmt: skip
+        (
+            "as a follower left the ISR",
+            permitted("isr-shrink"),
+            200,
+            journals(leaders=((0, FULL), (200, (1, 2)))),
+        ),
+        (
+            "after its leader was replaced",
+            permitted("election"),
+            200,
+            journals(killed, leaders=((0, FULL), (195, (1, 2)), (199, (2,)))),
+        ),
+    ):
         ops = [*sent(0, from_s=sent_s), at(900, final(Rec(1, 0, 0), Rec(1, 0, 1)))]
         title = f"a record is written twice without idempotence {name}"
         yield case(title, "duplicate", ruling, ops, files, under(idempotence=False))
@@ -46,9 +54,13 @@ def freezes():
         move = {"id": "m9", "move": "freeze", "process": process, "time_ns": ns(101)}
         thawed = {"event": "seen", "evidence": {"observed": True, "details": {"frozen_s": 6}}}
         story = owning.ownership_story(
-            f"two members own a partition after a freeze of member {process}", old, new,
-            finds=None, files=journals(), rulings={"double-owner": ruling},
-        )  # fmt: skip
+            f"two members own a partition after a freeze of member {process}",
+            old,
+            new,
+            finds=None,
+            files=journals(),
+            rulings={"double-owner": ruling},
+        )
         lines = [move | {"event": "decided"}, move | {"event": "made"}, move | thawed]
         yield replace(story, members=[*lines, *story.members])
 
@@ -70,9 +82,14 @@ def losses_in(topic, at_s):
 
 def internal_losses():
     lost_commit = [
-        *sent(0), joins(FIRST), at(201, given(FIRST, 0, 0)), at(202, processes(FIRST, 0)),
-        at(203, commits(FIRST, 1)), joins(SECOND), at(210, fetches(SECOND, 0, asked_s=209)),
-    ]  # fmt: skip
+        *sent(0),
+        joins(FIRST),
+        at(201, given(FIRST, 0, 0)),
+        at(202, processes(FIRST, 0)),
+        at(203, commits(FIRST, 1)),
+        joins(SECOND),
+        at(210, fetches(SECOND, 0, asked_s=209)),
+    ]
     fenced = [*sent(0), at(210, fatal(1, "OUT_OF_ORDER_SEQUENCE_NUMBER: out of order")), read(0)]
     deliveries = sharing.Delivery(0, 200, 200), sharing.Delivery(0, 201, 210, count=2)
     for at_s in (205, 20):
@@ -86,9 +103,14 @@ def internal_losses():
                 title = f"state is lost at 210 s, and {topic} has the event {name} at {at_s} s"
                 if topic == SHARE_TOPIC:
                     yield sharing.share_story(
-                        title, 1, *deliveries, finds=None, files=files, meta=meta,
+                        title,
+                        1,
+                        *deliveries,
+                        finds=None,
+                        files=files,
+                        meta=meta,
                         rulings={"share-redelivery": ruling},
-                    )  # fmt: skip
+                    )
                 elif topic == OFFSETS_TOPIC:
                     yield case(title, "lost-commit", ruling, lost_commit, files, meta)
                 else:

@@ -30,9 +30,14 @@ def case(title, low, *lines, why=RETENTION, topic=None, ops=(), files=None, **mo
     sends = [ok(1, n, n) for n in range(HIGH)]
     read = final(*(Rec(1, n, n) for n in range(low, HIGH)))
     return Story(
-        title=title, why=why, topic=topic or expiring(5), ops=[*sends, *ops, read],
-        ends=read_from(low, HIGH), files={"log-starts.jsonl": list(lines), **(files or {})}, **more,
-    )  # fmt: skip
+        title=title,
+        why=why,
+        topic=topic or expiring(5),
+        ops=[*sends, *ops, read],
+        ends=read_from(low, HIGH),
+        files={"log-starts.jsonl": list(lines), **(files or {})},
+        **more,
+    )
 
 
 def jump(first, landed, at_s):
@@ -44,10 +49,16 @@ def jump(first, landed, at_s):
 
 def deletion(kind, start, at_s, *, later, **detail):
     return row(
-        "unjustified-deletion", kind, offset=start - 1, value=(1, start - 1), at_s=at_s,
-        log_start=str(start), age_ns=str(round((at_s - start + 1) * S)),
-        later_bytes=str((later + 4) * RECORD_BYTES), **detail,
-    )  # fmt: skip
+        "unjustified-deletion",
+        kind,
+        offset=start - 1,
+        value=(1, start - 1),
+        at_s=at_s,
+        log_start=str(start),
+        age_ns=str(round((at_s - start + 1) * S)),
+        later_bytes=str((later + 4) * RECORD_BYTES),
+        **detail,
+    )
 
 
 def confirmed(offset, at_s):
@@ -57,9 +68,17 @@ def confirmed(offset, at_s):
 
 
 WATERMARK = {
-    "watermarks": [{"topic": "orders", "partition": 0, "leader_epoch": 0, "asked_ns": 5 * S,
-                    "answered_ns": 5 * S, "offset": 5}]
-}  # fmt: skip
+    "watermarks": [
+        {
+            "topic": "orders",
+            "partition": 0,
+            "leader_epoch": 0,
+            "asked_ns": 5 * S,
+            "answered_ns": 5 * S,
+            "offset": 5,
+        }
+    ]
+}
 NO_OFFSETS = [{**read_from(-1, -1)[0], "reached": -1, "complete": False}]
 # The only fault of a story ends at 1 s, and a deposed leader may respond for 5 s more.
 LATE_JUMP = [at(7, poll(9, 0, Rec(1, 1, 1))), at(20, poll(9, 1, Rec(1, 4, 4)))]

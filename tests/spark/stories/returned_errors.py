@@ -11,9 +11,11 @@ _WHY = "only the recorded error explains what its client does"
 
 def returned(process, error, from_s, stop_s=None):
     own = {
-        "error": error, "from_ns": round(from_s * S), "to_ns": round((from_s + 1) * S),
+        "error": error,
+        "from_ns": round(from_s * S),
+        "to_ns": round((from_s + 1) * S),
         "stop_ns": stop_s and round(stop_s * S),
-    }  # fmt: skip
+    }
     return {"clients": [ended(p, 0) | {"returned": [own] if p == process else []} for p in (1, 2)]}
 
 

@@ -21,9 +21,13 @@ def told(at_s: float, offset: int, *, epoch: int = 0, took_s: float = 0.1) -> di
 def ceiling(from_s: float, to_s: float, offset: int, *, epoch_start: int = 0) -> dict[str, Any]:
     window = {"from_ns": round(from_s * S), "to_ns": round(to_s * S)}
     return {
-        **PLACE, "leader_epoch": 0, **window, "high_watermark": offset, "asked_ns": round(to_s * S),
+        **PLACE,
+        "leader_epoch": 0,
+        **window,
+        "high_watermark": offset,
+        "asked_ns": round(to_s * S),
         "epoch_start": epoch_start,
-    }  # fmt: skip
+    }
 
 
 def shortage(from_s: float, to_s: float, *, producers: Sequence[int] = (1,)) -> dict[str, Any]:
@@ -38,10 +42,19 @@ def demand(from_s: float, to_s: float, bound_s: float, *, is_open=False) -> dict
 
 def group_end(why: str | None, *, committed: int | None = 7, partition: int | None = 0) -> Row:
     return {
-        "topic": TOPIC, "partition": partition, "group": "the group", "committed": committed,
-        "end": 9, "time_ns": 90 * S, "still_s": 76.5, "bound_s": 76.0, "why": why,
-        "members": "200 201", "strangers": None, "state": "STABLE",
-    }  # fmt: skip
+        "topic": TOPIC,
+        "partition": partition,
+        "group": "the group",
+        "committed": committed,
+        "end": 9,
+        "time_ns": 90 * S,
+        "still_s": 76.5,
+        "bound_s": 76.0,
+        "why": why,
+        "members": "200 201",
+        "strangers": None,
+        "state": "STABLE",
+    }
 
 
 def read(*ops: Op) -> list[Op]:

@@ -27,9 +27,12 @@ def rejected_batches():
     ):
         fault = Fault("corrupt_batch", from_s, from_s + 2, traits={"damages_data": True})
         yield case(
-            f"a broker rejects a batch, and a fault corrupted bytes {name}", "corrupt-batch",
-            ruling, [], journals(fault) | {"cluster/refusals.jsonl": counts},
-        )  # fmt: skip
+            f"a broker rejects a batch, and a fault corrupted bytes {name}",
+            "corrupt-batch",
+            ruling,
+            [],
+            journals(fault) | {"cluster/refusals.jsonl": counts},
+        )
 
 
 def early_reads():
@@ -40,8 +43,13 @@ def early_reads():
         files["samples.jsonl"] = [each | {"leader_epoch": 0} for each in files["samples.jsonl"]]
         yield case(
             f"a read is above a sampled high watermark, and the leader lost power {name}",
-            "read-beyond-hw", ruling, ops, files, disks=alike(whole(2)), ends=[end(high=2)],
-        )  # fmt: skip
+            "read-beyond-hw",
+            ruling,
+            ops,
+            files,
+            disks=alike(whole(2)),
+            ends=[end(high=2)],
+        )
 
 
 def error_responses():
@@ -52,18 +60,22 @@ def error_responses():
     ):
         for name, ruling, victims in (("with", [], (1,)), ("without", unexplained, NO_REPLICA)):
             yield case(
-                f"{error} after {fault.name} on a broker {name} a replica", "unexplained-answer",
-                ruling, [at(200, refused(info(1, 0), error))],
+                f"{error} after {fault.name} on a broker {name} a replica",
+                "unexplained-answer",
+                ruling,
+                [at(200, refused(info(1, 0), error))],
                 journals(replace(fault, victims=victims)),
-            )  # fmt: skip
+            )
 
 
 def deletions():
     story = retention.case(
         "a record that is kept for an hour is deleted, and a clock without a replica was ahead",
-        4, log_start("leader", 4, 10), topic=expiring(3600),
+        4,
+        log_start("leader", 4, 10),
+        topic=expiring(3600),
         files=journals(replace(clock_jump(3600, 8, 12), victims=NO_REPLICA)),
-    )  # fmt: skip
+    )
     yield replace(story, finds=None, rulings={"unjustified-deletion": FORBIDDEN})
 
 
@@ -72,10 +84,12 @@ def static_members():
     for client, ruling in (("member-200", permitted("group-hit")), ("producer-1", FORBIDDEN)):
         yield owning.ownership_story(
             f"a static member is fenced after a connection of {client} was reset",
-            owning.Tenure(200, 100, 110), ops=[fenced], finds=None,
+            owning.Tenure(200, 100, 110),
+            ops=[fenced],
+            finds=None,
             files=journals(request_fault("reset", None, client, 106)),
             rulings={"static-reassignment": ruling},
-        )  # fmt: skip
+        )
 
 
 def replica_states():
@@ -86,9 +100,11 @@ def replica_states():
     for name, ruling, from_s in (("in between", [], 10.5), ("only afterwards", FORBIDDEN, 30)):
         yield case(
             f"a follower is below the high watermark, and the leader lost power {name}",
-            "unsafe-high-watermark", ruling, [],
+            "unsafe-high-watermark",
+            ruling,
+            [],
             with_fault(passed, Fault("power_loss", from_s, from_s + 0.2)),
-        )  # fmt: skip
+        )
     differing = invariants.files(
         (1, f"D {TOPIC}-0 {ns(10)} 5 0 7:0:4:-1 none 0:0 5 .\n"),
         (2, f"D {TOPIC}-0 {ns(11)} 5 0 none none 0:0 5 .\n"),
@@ -96,27 +112,40 @@ def replica_states():
     for name, ruling, fault in (
         ("before", [], clock_jump(3600, 5, 6)),
         ("only afterwards", FORBIDDEN, clock_jump(3600, 30, 31)),
-        ("on a broker without a replica", FORBIDDEN,
-         replace(clock_jump(3600, 5, 6), victims=NO_REPLICA)),
-    ):  # fmt: skip
+        (
+            "on a broker without a replica",
+            FORBIDDEN,
+            replace(clock_jump(3600, 5, 6), victims=NO_REPLICA),
+        ),
+    ):
         yield case(
             f"replicas know different producers, and a clock jumped {name}",
-            "derived-state-divergence", ruling, [], with_fault(differing, fault),
-        )  # fmt: skip
+            "derived-state-divergence",
+            ruling,
+            [],
+            with_fault(differing, fault),
+        )
 
 
 def lost_evidence():
     files = invariants.files(invariants.reading(1, 10, 5))
     del files["cluster/broker-2/server.log"]
     yield case(
-        "without a broker's log, its truncations are not checked", "committed-truncation", [], [],
-        files, reasons=["The log of broker-2 is missing"],
-    )  # fmt: skip
+        "without a broker's log, its truncations are not checked",
+        "committed-truncation",
+        [],
+        [],
+        files,
+        reasons=["The log of broker-2 is missing"],
+    )
     yield case(
-        "a fault whose decision is missing is not confirmed", "lost-write", [], [],
+        "a fault whose decision is missing is not confirmed",
+        "lost-write",
+        [],
+        [],
         {"faults.jsonl": Fault("broker_kill", 5, 6).lines(1)[1:]},
         reasons=["Fault 1 (? on ?) failed: its decision is not recorded"],
-    )  # fmt: skip
+    )
 
 
 STORIES = (

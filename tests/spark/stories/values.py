@@ -22,9 +22,19 @@ _SLOT = "the inconsistent-offsets analysis of jepsen.tests.kafka: one offset, on
 def lost_by_damage(kind: str) -> Row:
     """Return a loss that damage explains, or one of a kind that it does not explain."""
     lost = row(
-        "lost-write", kind, offset=1, value=(1, 1), process=1, at_s=1.5, acked_offset="1",
-        complete_ns="1500000000", invoke_ns="1000000000", polled="0", producer="1", sequence="1",
-    )  # fmt: skip
+        "lost-write",
+        kind,
+        offset=1,
+        value=(1, 1),
+        process=1,
+        at_s=1.5,
+        acked_offset="1",
+        complete_ns="1500000000",
+        invoke_ns="1000000000",
+        polled="0",
+        producer="1",
+        sequence="1",
+    )
     if kind == "unexplained":
         return lost
     return {**lost, "detail": {**lost["detail"], "lost_by": "damage"}}

@@ -25,9 +25,13 @@ def new_certificates() -> Certificates:
 
     def sign(subject, key, *extensions):
         builder = x509.CertificateBuilder(
-            issuer, subject, key.public_key(), x509.random_serial_number(),
-            now - timedelta(days=1), now + timedelta(days=7),
-        )  # fmt: skip
+            issuer,
+            subject,
+            key.public_key(),
+            x509.random_serial_number(),
+            now - timedelta(days=1),
+            now + timedelta(days=7),
+        )
         # From Python 3.13, the default TLS context requires the key identifiers and the key usage.
         for extension in (
             x509.SubjectKeyIdentifier.from_public_key(key.public_key()),
@@ -39,10 +43,16 @@ def new_certificates() -> Certificates:
         return builder.sign(authority_key, hashes.SHA256()).public_bytes(Encoding.PEM).decode()
 
     signs_certificates = x509.KeyUsage(
-        digital_signature=False, content_commitment=False, key_encipherment=False,
-        data_encipherment=False, key_agreement=False, key_cert_sign=True, crl_sign=True,
-        encipher_only=False, decipher_only=False,
-    )  # fmt: skip
+        digital_signature=False,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=True,
+        crl_sign=True,
+        encipher_only=False,
+        decipher_only=False,
+    )
     is_authority = x509.BasicConstraints(ca=True, path_length=None)
     hosts = x509.SubjectAlternativeName(
         [x509.DNSName("localhost"), x509.IPAddress(IPv4Address("127.0.0.1"))]

@@ -45,9 +45,13 @@ class TokenEndpoint(ThreadingHTTPServer):
         now_s = int(time.time())  # noqa: TID251 (a JWT has wall-clock times)
         header = {"alg": "RS256", "typ": "JWT", "kid": _KEY_ID}
         claims = {
-            "iss": ISSUER, "aud": AUDIENCE, "sub": client_id, "scope": scope,
-            "iat": now_s, "exp": now_s + self.lifetime_s,
-        }  # fmt: skip
+            "iss": ISSUER,
+            "aud": AUDIENCE,
+            "sub": client_id,
+            "scope": scope,
+            "iat": now_s,
+            "exp": now_s + self.lifetime_s,
+        }
         signed = ".".join(_base64url(json.dumps(part).encode()) for part in (header, claims))
         signature = self._key.sign(signed.encode(), padding.PKCS1v15(), hashes.SHA256())
         self.issued_to.append(client_id)

@@ -27,9 +27,12 @@ common = {
     "logger": logging.getLogger(),
 }
 own = {
-    "group.id": "relay", "auto.offset.reset": "earliest", "enable.auto.commit": False,
-    "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
-}  # fmt: skip
+    "group.id": "relay",
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+    "session.timeout.ms": 6000,
+    "heartbeat.interval.ms": 1000,
+}
 producer = Producer(common | {"enable.idempotence": True})
 
 

@@ -16,12 +16,17 @@ CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 def subscribe(topic="orders", group="orders", **callbacks):
     consumer = Consumer(
         {
-            **CLUSTER, "group.id": group, "auto.offset.reset": "earliest",
-            "enable.auto.commit": False, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
-            "allow.auto.create.topics": True, "max.poll.interval.ms": 900_000,
+            **CLUSTER,
+            "group.id": group,
+            "auto.offset.reset": "earliest",
+            "enable.auto.commit": False,
+            "session.timeout.ms": 6000,
+            "heartbeat.interval.ms": 1000,
+            "allow.auto.create.topics": True,
+            "max.poll.interval.ms": 900_000,
             "topic.metadata.refresh.interval.ms": 5000,
         }
-    )  # fmt: skip
+    )
     consumer.subscribe([topic], **callbacks)
     return consumer, Producer({**CLUSTER, "enable.idempotence": True})
 

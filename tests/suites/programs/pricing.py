@@ -18,10 +18,14 @@ cluster = {
 producer = Producer({**cluster, "acks": 1 if "--acks-1" in sys.argv else "all"})
 consumer = Consumer(
     {
-        **cluster, "group.id": "billing", "auto.offset.reset": "earliest",
-        "enable.auto.commit": False, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
+        **cluster,
+        "group.id": "billing",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+        "session.timeout.ms": 6000,
+        "heartbeat.interval.ms": 1000,
     }
-)  # fmt: skip
+)
 
 if "--rates" in sys.argv:
     consumer.list_topics("rates", timeout=30)

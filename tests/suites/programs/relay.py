@@ -50,9 +50,13 @@ def topics():
 
 def relay():
     consumer = kafka.KafkaConsumer(
-        "orders", "refunds", bootstrap_servers=BROKERS, group_id="relay",
-        auto_offset_reset="earliest", enable_auto_commit=False,
-    )  # fmt: skip
+        "orders",
+        "refunds",
+        bootstrap_servers=BROKERS,
+        group_id="relay",
+        auto_offset_reset="earliest",
+        enable_auto_commit=False,
+    )
     # Without the metadata it would join twice, and could hang (finding 66).
     for topic in ("orders", "refunds"):
         consumer.partitions_for_topic(topic)

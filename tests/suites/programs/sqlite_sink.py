@@ -15,10 +15,14 @@ if sys.argv[1] == "dump":
 
 consumer = Consumer(
     {
-        "bootstrap.servers": sys.argv[2], "group.id": "sink", "auto.offset.reset": "earliest",
-        "enable.auto.commit": False, "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
+        "bootstrap.servers": sys.argv[2],
+        "group.id": "sink",
+        "auto.offset.reset": "earliest",
+        "enable.auto.commit": False,
+        "session.timeout.ms": 6000,
+        "heartbeat.interval.ms": 1000,
     }
-)  # fmt: skip
+)
 consumer.subscribe(["events"])
 while True:
     if rows := [[each.value().decode()] for each in consumer.consume(200, 0.3) if not each.error()]:

@@ -14,9 +14,10 @@ RECORD_S = SWITCHES["instances"] / SWITCHES["speed"]
 CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 SCALED_DOWN_AFTER_S = 25
 REFUSALS = (
-    KafkaError.TOPIC_AUTHORIZATION_FAILED, KafkaError.GROUP_AUTHORIZATION_FAILED,
+    KafkaError.TOPIC_AUTHORIZATION_FAILED,
+    KafkaError.GROUP_AUTHORIZATION_FAILED,
     KafkaError.UNKNOWN,
-)  # fmt: skip
+)
 ADDED = os.path.join(os.environ["APP_STATE_ROOT"], "added")
 """The added instance keeps this file fresh."""
 
@@ -26,12 +27,17 @@ class Member:
 
     def __init__(self):
         self.offsets, self.is_hung, self.committed_s = {}, False, time.monotonic()
-        self.consumer = Consumer(CLUSTER | {
-            "group.id": "relay", "session.timeout.ms": 10_000, "heartbeat.interval.ms": 1000,
-            "auto.offset.reset": "latest" if BUG == "starts-at-end" else "earliest",
-            "enable.auto.commit": BUG == "auto-commit",
-            "auto.commit.interval.ms": round(1000 * COMMIT_S),
-        })  # fmt: skip
+        self.consumer = Consumer(
+            CLUSTER
+            | {
+                "group.id": "relay",
+                "session.timeout.ms": 10_000,
+                "heartbeat.interval.ms": 1000,
+                "auto.offset.reset": "latest" if BUG == "starts-at-end" else "earliest",
+                "enable.auto.commit": BUG == "auto-commit",
+                "auto.commit.interval.ms": round(1000 * COMMIT_S),
+            }
+        )
         self.consumer.subscribe(["in"], on_assign=self.on_assign)
 
     def on_assign(self, *_):
@@ -82,10 +88,13 @@ class Relay:
         for record in records:
             if not (SWITCHES["deduplicates"] and record.value() in self.written):
                 self.producer.produce(
-                    "out", record.value(), record.key(),
-                    on_delivery=lambda error, sent: failed.append(error) if error
-                    else self.written.add(sent.value()),
-                )  # fmt: skip
+                    "out",
+                    record.value(),
+                    record.key(),
+                    on_delivery=lambda error, sent: (
+                        failed.append(error) if error else self.written.add(sent.value())
+                    ),
+                )
         self.producer.flush()
         if failed and BUG == "stops-committing":
             # The old producer would refuse the topic until its metadata is refreshed.

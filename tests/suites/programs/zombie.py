@@ -11,9 +11,12 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 CLUSTER = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 GROUP = {
-    "group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False,
-    "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000,
-}  # fmt: skip
+    "group.id": "billing",
+    "auto.offset.reset": "earliest",
+    "enable.auto.commit": False,
+    "session.timeout.ms": 6000,
+    "heartbeat.interval.ms": 1000,
+}
 BATCH = 20
 IDLE_S = 2.0
 

@@ -295,9 +295,15 @@ def test_a_dead_brokers_tail_is_truncated_and_the_sizes_are_reported(container: 
     answer = _ask("cut_tail", topic="orders", partition=0, offset=5)
 
     assert answer["logs"] == [
-        {"topic": "orders", "partition": 0, "recovery_point": 0,
-         "end_before": 10, "end_after": 5, "bytes_cut": 100}
-    ]  # fmt: skip
+        {
+            "topic": "orders",
+            "partition": 0,
+            "recovery_point": 0,
+            "end_before": 10,
+            "end_after": 5,
+            "bytes_cut": 100,
+        }
+    ]
     assert before == [{"topic": "orders", "partition": 0, "bytes": 200}]
     assert _ask("log_sizes")["logs"] == [{"topic": "orders", "partition": 0, "bytes": 100}]
 

@@ -41,12 +41,18 @@ def start(tmp_path):
             wait_until(log_file(tmp_path, number).read_text, timeout_s=60, what="its first line")
         instances.watcher.start()
         app = SimpleNamespace(
-            spec=AppSpec(input="in", outputs=("out",), partitions=1), instances=instances,
-            startup_s=0.0, commit_s=None, stop=threading.Event(), tally=Counter(),
-            has_processed_since=lambda _: True, processed_since=lambda _: [False],
-            routes=ProgramRoutes(ports=((1, 9094),)), hold_inputs=lambda: None,
+            spec=AppSpec(input="in", outputs=("out",), partitions=1),
+            instances=instances,
+            startup_s=0.0,
+            commit_s=None,
+            stop=threading.Event(),
+            tally=Counter(),
+            has_processed_since=lambda _: True,
+            processed_since=lambda _: [False],
+            routes=ProgramRoutes(ports=((1, 9094),)),
+            hold_inputs=lambda: None,
             keep_pace=lambda is_on: None,
-        )  # fmt: skip
+        )
         return SimpleNamespace(fault_state={APP: app}, app=app, runtime=runtime, events=events)
 
     yield start_program

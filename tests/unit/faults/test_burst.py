@@ -68,12 +68,18 @@ def test_a_burst_moves_leaders_and_the_coordinators_in_use_and_has_every_fault(c
     assert evidence.observed
     assert min(evidence.details.values()) > 0
     assert {change.topic_partition for change in cluster.operations.applied} == {
-        ("orders", 0), ("orders", 1), (OFFSETS_TOPIC, 0),
-    }  # fmt: skip
+        ("orders", 0),
+        ("orders", 1),
+        (OFFSETS_TOPIC, 0),
+    }
     assert sorted(injected) == [
-        ("connection_reset", 3), ("connection_reset", 3), ("handshake_failure", 3),
-        ("partition", 1), ("response_delay", 3), ("response_drop", 3),
-    ]  # fmt: skip
+        ("connection_reset", 3),
+        ("connection_reset", 3),
+        ("handshake_failure", 3),
+        ("partition", 1),
+        ("response_delay", 3),
+        ("response_drop", 3),
+    ]
     assert all(each.completed_ns for each in history(tmp_path))
     assert all(sorted(state.replicas) == [1, 2, 3] for state in cluster.operations.states.values())
 

@@ -25,9 +25,14 @@ ONE = (Broker(1, "broker-1"),)
 BATCH = v2(5, [1, 2])
 LOST = {"orders-0": {"end_before": 9, "end_after": 5, "bytes": 100}}
 ON_LOOP_DISKS = (
-    DiskStall(), DiskSlow(), DiskFull(), DiskFull(restart=True), DiskError(), DiskWipe(),
+    DiskStall(),
+    DiskSlow(),
+    DiskFull(),
+    DiskFull(restart=True),
+    DiskError(),
+    DiskWipe(),
     PowerLoss(how="device"),
-)  # fmt: skip
+)
 CORRUPTIONS = (CorruptBatch(), CorruptBatch(file="index"), CorruptBatch(live=True))
 _EFFECTS = {
     "disk_freeze": "blocked", "disk_fill": "no space", "disk_fail": "I/O error",
@@ -74,13 +79,20 @@ class FakeDisks(FakeCluster):
         return {
             "writes": {"/large": self.state or "written"},
             "seconds": 1.0 if self.state == "slow" else 0.01,
-            "logs": LOST, "files": 0 if self.state == "empty" else 3,
-            "synced_kept": True, "unsynced_lost": self.state == "crashed",
-            "log": "orders-0", "path": "/p", "position": 0, "offset": 5, "log_end": 9,
-            "tail_bytes": 100, "size": 3 if is_corrupt else 8,
+            "logs": LOST,
+            "files": 0 if self.state == "empty" else 3,
+            "synced_kept": True,
+            "unsynced_lost": self.state == "crashed",
+            "log": "orders-0",
+            "path": "/p",
+            "position": 0,
+            "offset": 5,
+            "log_end": 9,
+            "tail_bytes": 100,
+            "size": 3 if is_corrupt else 8,
             "base64": base64.b64encode(flipped(BATCH) if is_corrupt else BATCH),
             **self.overrides,
-        }  # fmt: skip
+        }
 
 
 def cluster(**settings):

@@ -125,7 +125,7 @@ CASES: list[tuple[Event, View, View, bool]] = [
     (GroupRebalances(), group("STABLE"), group("PREPARING_REBALANCING"), False),
     (TransactionPrepared(), View(prepared=3), View(prepared=4), True),
     (TransactionPrepared(), View(prepared=3), View(prepared=3), False),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("event", "before", "after", "happens"), CASES)

@@ -89,8 +89,9 @@ def test_the_seed_chooses_only_points_that_the_workload_reaches():
     assert points_of("crash_at") == idle | writes
     assert points_of("crash_at", workload_name="share_group") == idle | writes
     assert points_of("crash_at", workload_name="transactional") - idle - writes == {
-        "after_prepare_commit", "between_markers",
-    }  # fmt: skip
+        "after_prepare_commit",
+        "between_markers",
+    }
     assert points_of("pause_at", workload_name="consumer_group") - idle - writes == {
         "after_offset_commit"
     }

@@ -117,10 +117,21 @@ def test_the_traits_of_the_faults_are_these() -> None:
         "service_pause",
     }
     assert PLAIN - those("needs_container") - those("hits_app") == {
-        "add_partitions", "config_change", "leader_election", "reassign", "topic_recreate",
-        "age_coordinators", "connection_reset", "error_sweep", "handshake_failure", "request_hold",
-        "response_delay", "response_drop", "client_faults", "client_outage",
-    }  # fmt: skip
+        "add_partitions",
+        "config_change",
+        "leader_election",
+        "reassign",
+        "topic_recreate",
+        "age_coordinators",
+        "connection_reset",
+        "error_sweep",
+        "handshake_failure",
+        "request_hold",
+        "response_delay",
+        "response_drop",
+        "client_faults",
+        "client_outage",
+    }
 
 
 def test_every_fault_declares_how_it_is_confirmed() -> None:
@@ -304,12 +315,17 @@ def test_evidence_raises_no_question_by_itself() -> None:
 
 PACKAGES = ("kafka_chaos", "harness", "workloads", "verifiers")
 WORDS_OF_A_SCRIPT = (
-    "kafka_chaos/scenarios/", "kafka_chaos/claims/", "kafka_chaos/campaigns/search/swarm.py",
-    "kafka_chaos/campaigns/search/app_swarm.py", "kafka_chaos/campaigns/search/steering.py",
-    "kafka_chaos/campaigns/matrix/guarantees.py", "kafka_chaos/campaigns/search/tour.py",
-    "kafka_chaos/campaigns/search/leads.py", "kafka_chaos/campaigns/lanes/",
+    "kafka_chaos/scenarios/",
+    "kafka_chaos/claims/",
+    "kafka_chaos/campaigns/search/swarm.py",
+    "kafka_chaos/campaigns/search/app_swarm.py",
+    "kafka_chaos/campaigns/search/steering.py",
+    "kafka_chaos/campaigns/matrix/guarantees.py",
+    "kafka_chaos/campaigns/search/tour.py",
+    "kafka_chaos/campaigns/search/leads.py",
+    "kafka_chaos/campaigns/lanes/",
     "harness/cluster/kubernetes/rights.py",
-)  # fmt: skip
+)
 """These create faults, or name them in messages."""
 # What is taken out are words of Kafka's: columns and fields are called after them.
 NAMES = {*FAULTS, *TARGETS} - {"partition", "controller", "all", "random", "link", "id", "app"}

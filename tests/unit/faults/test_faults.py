@@ -701,10 +701,16 @@ def test_targets_choose_by_the_state_at_inject_time() -> None:
     ("name", "partition"),
     # As Java says; the last one's hash is Integer.MIN_VALUE, of which Utils.abs makes 0.
     [
-        ("", 0), ("a", 1), ("orders", 3), ("ä-group", 0), ("orders-group", 5), ("transactor-0", 0),
-        ("search-1-0-group", 5), ("polygenelubricants", 0),
+        ("", 0),
+        ("a", 1),
+        ("orders", 3),
+        ("ä-group", 0),
+        ("orders-group", 5),
+        ("transactor-0", 0),
+        ("search-1-0-group", 5),
+        ("polygenelubricants", 0),
     ],
-)  # fmt: skip
+)
 def test_a_name_maps_to_the_same_partition_as_in_java(name: str, partition: int) -> None:
     assert coordinating_partition(name, 6) == partition
 

@@ -35,10 +35,17 @@ def test_a_delivered_request_belongs_to_the_process_in_its_client_id(app_formats
     client_id = ClientSettings.kafka_config(settings, "member")["client.id"]
 
     assert rows(RequestHold(), ENTRY | {"client_id": client_id, "answered_ns": 6}) == [
-        {"process": 200, "api": "OffsetCommit", "held_ns": 3, "delivered_ns": 5, "answered_ns": 6,
-         "held_by_ns": 3,
-         "cause": f"held OffsetCommit request of {client_id}, which fault 1 (?) delivered at 0.0 s"}
-    ]  # fmt: skip
+        {
+            "process": 200,
+            "api": "OffsetCommit",
+            "held_ns": 3,
+            "delivered_ns": 5,
+            "answered_ns": 6,
+            "held_by_ns": 3,
+            "cause": f"held OffsetCommit request of {client_id}, which fault "
+            "1 (?) delivered at 0.0 s",
+        }
+    ]
 
 
 def test_the_error_of_the_engines_clock_widens_the_request_by_no_more_than_itself():

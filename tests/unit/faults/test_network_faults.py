@@ -84,9 +84,11 @@ def usage(percent, throttled, pid=lambda _: 7):
     def respond():
         n = next(seconds)
         return {
-            "pid": pid(n), "cpu_s": n * percent / 100, "throttled_periods": n * throttled,
+            "pid": pid(n),
+            "cpu_s": n * percent / 100,
+            "throttled_periods": n * throttled,
             "at_ns": n * 10**9,
-        }  # fmt: skip
+        }
 
     return {"cpu_usage": respond}
 

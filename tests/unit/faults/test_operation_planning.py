@@ -115,8 +115,13 @@ def test_the_faults_of_an_operation_take_turns_with_the_planned_ones(tmp_path):
     lines = [json.loads(line) for line in (tmp_path / "faults.jsonl").read_text().splitlines()]
     decided = {line["id"]: line for line in lines if line["event"] == "decided"}
     assert {name: line.get("parent") for name, line in decided.items()} == {
-        "1": None, "1-1": "1", "1-2": "1", "1-3": "1", "2": None, "3": None,
-    }  # fmt: skip
+        "1": None,
+        "1-1": "1",
+        "1-2": "1",
+        "1-3": "1",
+        "2": None,
+        "3": None,
+    }
     assert decided["1"]["victims"] == []
     assert all(line["evidence"]["observed"] for line in lines if line["event"] != "decided")
     # A heal is journalled just after its fault stops counting as active.

@@ -126,18 +126,22 @@ def test_each_pattern_has_its_targets_and_events() -> None:
 
     target, election = _words(Successor().steps(kill, cards))[1]
     assert (target, election) in {
-        ("leader_of", "leader_elected"), ("controller", "controller_elected"),
-    }  # fmt: skip
+        ("leader_of", "leader_elected"),
+        ("controller", "controller_elected"),
+    }
     assert [who for who, _ in _words(Returned().steps(kill, cards))] == ["follower_of", "leader_of"]
     assert _words(Relapse().steps(kill, cards)) == [("follower_of", ""), ("out_of_sync", "healed")]
     assert _words(LastInSync().steps(kill, cards)) == [
-        ("isr_down_to", ""), ("leader_of", "isr_shrank"),
-    ]  # fmt: skip
+        ("isr_down_to", ""),
+        ("leader_of", "isr_shrank"),
+    ]
     assert [who for who, _ in _words(Alternation().steps(kill, cards))] == ["leader_of"] * 3
     cards = replace(cards, targets=EVERYBODY)
     assert _words(Divided().steps(Link(), cards)) == [
-        ("two_followers", ""), ("leader_of", ""), ("leader_of", "leader_elected"),
-    ]  # fmt: skip
+        ("two_followers", ""),
+        ("leader_of", ""),
+        ("leader_of", "leader_elected"),
+    ]
     assert _words(Blackout().steps(kill, cards)) == [("all", ""), ("leader_of", "leader_elected")]
 
 

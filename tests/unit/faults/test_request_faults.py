@@ -125,9 +125,11 @@ def test_a_dense_fault_stays_armed_if_the_sender_of_its_hit_is_killed(tmp_path, 
         header=Header(
             fault_id="1", fault=ResponseDrop("Fetch"), target="all", at_s=0, hold_s=1, dense=dense
         ),
-        cluster=cluster, victims=(Broker(1, "broker-1"),), due_ns=0,
+        cluster=cluster,
+        victims=(Broker(1, "broker-1"),),
+        due_ns=0,
         evidence=Evidence("inject", observed=True),
-    )  # fmt: skip
+    )
 
     with closing(Journal(tmp_path / "faults.jsonl")) as faults:
         healed = Injector(cluster=cluster, journal=faults, active=[active]).heal_after_hit(active)
@@ -183,10 +185,16 @@ def test_the_requests_of_clients_with_tls_can_be_hit(tmp_path):
     [
         ({}, set()),
         ({"security.inter.broker.protocol": "SASL_SSL"}, {"replication"}),
-        ({"inter.broker.listener.name": "peers", "controller.listener.names": "QUORUM",
-          "listener.security.protocol.map": "PEERS:SASL_PLAINTEXT,QUORUM:SSL"}, {"controller"}),
+        (
+            {
+                "inter.broker.listener.name": "peers",
+                "controller.listener.names": "QUORUM",
+                "listener.security.protocol.map": "PEERS:SASL_PLAINTEXT,QUORUM:SSL",
+            },
+            {"controller"},
+        ),
     ],
-)  # fmt: skip
+)
 def test_a_compose_files_internal_tls_listener_is_rejected(properties, encrypted):
     node = ServiceNode(node_id=1, service="a", kind="broker", port=1, properties=properties)
     file = ComposeFile(paths=(), document={}, nodes=(node,))

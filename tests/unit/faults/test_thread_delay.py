@@ -39,8 +39,10 @@ class Brokers(FakeCluster):
         super().__post_init__()
         self.leased(Lease(fault_id="1", hold_s=5, limit_s=35))
         self.answers |= {
-            "delay_threads": {}, "failpoint_disarm": {}, "thread_delays": REPORT | self.report
-        }  # fmt: skip
+            "delay_threads": {},
+            "failpoint_disarm": {},
+            "thread_delays": REPORT | self.report,
+        }
 
 
 def healed(cluster):

@@ -74,11 +74,25 @@ def _pytest(folder: Path, *words: str, **environment: str) -> subprocess.Complet
         "PYTHONPATH": str(CHECKOUT),
     }
     return subprocess.run(
-        [sys.executable, "-m", "pytest", "-p", "kafka_chaos.pytest_plugin", "-rA", "--tb=short",
-         "-p", "no:cacheprovider", *words],
-        cwd=folder, env={**inherited, **ours, **environment},
-        capture_output=True, text=True, timeout=300, check=False,
-    )  # fmt: skip
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-p",
+            "kafka_chaos.pytest_plugin",
+            "-rA",
+            "--tb=short",
+            "-p",
+            "no:cacheprovider",
+            *words,
+        ],
+        cwd=folder,
+        env={**inherited, **ours, **environment},
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+    )
 
 
 def test_a_foreign_project_with_our_names_is_left_alone(tmp_path: Path) -> None:

@@ -155,8 +155,12 @@ def test_the_commands_that_a_document_shows_can_be_called(document: Path, group:
 
 
 def test_every_documented_command_is_tested_or_has_a_reason() -> None:
-    reasons = [(pattern, command) for pattern in NOT_RUN for command in shown()
-               if re.fullmatch(pattern, command)]  # fmt: skip
+    reasons = [
+        (pattern, command)
+        for pattern in NOT_RUN
+        for command in shown()
+        if re.fullmatch(pattern, command)
+    ]
 
     assert {pattern for pattern, _ in reasons} == NOT_RUN.keys(), "a reason for nothing"
     assert why_not_run("kafka-chaos run --seed 7") is None
@@ -164,8 +168,16 @@ def test_every_documented_command_is_tested_or_has_a_reason() -> None:
     # Whatever the documents begin with is run. No search is: its default budget is all the time
     # that a test has.
     assert {command.split()[1] for command in shown() if why_not_run(command) is None} == {
-        "run", "plan", "verify", "report", "matrix", "claims", "doctor", "list", "prune",
-    }  # fmt: skip
+        "run",
+        "plan",
+        "verify",
+        "report",
+        "matrix",
+        "claims",
+        "doctor",
+        "list",
+        "prune",
+    }
 
 
 def test_every_file_that_a_tested_command_reads_is_provided(tmp_path):

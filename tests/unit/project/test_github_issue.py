@@ -18,9 +18,13 @@ class Rendered(HTMLParser):
         self.tags, self.texts, self.outside_code, self._in_code = [], [], "", False
         run = {"run": user_text, "kafka": user_text, "seed": 3}
         finding = {
-            "text": user_text, "state": "new", "nights": 1, "first_night": user_text,
-            "kafka": [user_text], "tonight": [run],
-        }  # fmt: skip
+            "text": user_text,
+            "state": "new",
+            "nights": 1,
+            "first_night": user_text,
+            "kafka": [user_text],
+            "tonight": [run],
+        }
         markdown = MarkdownIt("commonmark").enable(["table", "strikethrough"])
         self.feed(markdown.render(body_of(finding, {"night": user_text})))
 

@@ -63,8 +63,11 @@ def test_the_scripts_freeze_and_resume_the_broker_and_nothing_else(tmp_path, pro
         (tmp_path / name).write_text(documented(name))
         return subprocess.run(
             ["/bin/sh", tmp_path / name, "1"],
-            env={"PATH": str(tmp_path)}, process_group=broker.pid, timeout=30, check=False,
-        ).returncode  # fmt: skip
+            env={"PATH": str(tmp_path)},
+            process_group=broker.pid,
+            timeout=30,
+            check=False,
+        ).returncode
 
     assert exit_code("look.sh") == 1
     assert exit_code("break.sh") == 0

@@ -76,9 +76,13 @@ def read(said: Mapping[str, Any], asked: Wanted | None = None, **judged_s: float
 
 def test_the_first_run_with_an_anomaly_of_the_bug_counts() -> None:
     said = document(
-        run("a"), run("b", "INVALID"), run("c", "INVALID"), run("d", "UNKNOWN"),
-        b={"duplicate": 9}, c={"lost-write": 3, "duplicate": 1},
-    )  # fmt: skip
+        run("a"),
+        run("b", "INVALID"),
+        run("c", "INVALID"),
+        run("d", "UNKNOWN"),
+        b={"duplicate": 9},
+        c={"lost-write": 3, "duplicate": 1},
+    )
 
     go = read(said, a=100.0, b=200.0, c=310.04, d=400.0)
 
@@ -434,8 +438,9 @@ def test_a_pattern_that_is_left_out_is_measured_on_the_affected_version_alone(
     )
 
     assert [(each.side, each.without) for each in searches] == [
-        ("affected", "returned"), ("affected", "successor"),
-    ]  # fmt: skip
+        ("affected", "returned"),
+        ("affected", "successor"),
+    ]
     assert code == 0
     assert [each["pattern"] for each in said["contributions"]] == ["successor", "returned"]
     assert said["contributions"][1]["all_but_it"]["found"] == 1
@@ -543,9 +548,12 @@ def test_run_folders_with_a_finding_stay_and_of_the_others_the_verdicts(
     child: Callable[[str], None], tmp_path: Path, side: Any
 ) -> None:
     said = document(
-        run("a"), run("b", "INVALID"), run("c", "INVALID"),
-        b={"lost-write": 3}, c={"duplicate": 1},
-    )  # fmt: skip
+        run("a"),
+        run("b", "INVALID"),
+        run("c", "INVALID"),
+        b={"lost-write": 3},
+        c={"duplicate": 1},
+    )
     child(SEARCHING % said)
 
     made = _power_trial.search(wanted(side=side), tmp_path, threading.Event())

@@ -16,10 +16,16 @@ MS = 1_000_000
 
 def state(after_ms: int, leader: int, epoch: int, isr: tuple[int, ...]) -> CommittedState:
     return CommittedState(
-        leader=leader, isr=isr, replicas=(1, 2, 3), elr=(), leader_epoch=epoch,
-        after_ns=after_ms * MS, from_ns=(after_ms + 1) * MS, to_ns=(after_ms + 100) * MS,
+        leader=leader,
+        isr=isr,
+        replicas=(1, 2, 3),
+        elr=(),
+        leader_epoch=epoch,
+        after_ns=after_ms * MS,
+        from_ns=(after_ms + 1) * MS,
+        to_ns=(after_ms + 100) * MS,
         joins_next=True,
-    )  # fmt: skip
+    )
 
 
 STATES = [
@@ -66,18 +72,23 @@ def test_the_last_change_that_causes_the_event_is_the_one_detected(
     lines = [
         {"id": "1", "event": "decided", "time_ns": 0},
         {
-            "id": "2", "event": "decided", "time_ns": (came_ms + 520) * MS,
+            "id": "2",
+            "event": "decided",
+            "time_ns": (came_ms + 520) * MS,
             "after": {"event": event, "delay_s": 0.5, "came_ns": came_ms * MS},
         },
         {
-            "id": "3", "event": "decided", "time_ns": 9000 * MS,
+            "id": "3",
+            "event": "decided",
+            "time_ns": 9000 * MS,
             "after": {"event": event, "delay_s": 0.5, "came_ns": None},
         },
-    ]  # fmt: skip
+    ]
     (run_dir.path / "faults.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
     # What the brokers' clock shows is ours in milliseconds.
-    clock = BrokerClock.read(ClockSample(asked_ns=at, answered_ns=at, host_ns=at)
-                       for at in range(0, 4000 * MS, 10 * MS))  # fmt: skip
+    clock = BrokerClock.read(
+        ClockSample(asked_ns=at, answered_ns=at, host_ns=at) for at in range(0, 4000 * MS, 10 * MS)
+    )
     timeline = Timeline(states={("orders", 0): STATES}, samples=[], lines=[], log=None, clock=clock)
     log = run_dir.path / "cluster" / "broker-1" / "server.log"
     log.parent.mkdir(parents=True)

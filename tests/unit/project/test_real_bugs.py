@@ -16,9 +16,17 @@ from tests.bench._real_bugs import REAL_BUGS, RealBug
 from verifiers.checks.checker import CHECKERS
 
 BUG = RealBug(
-    id="BUG", area="", meaning="", affected="1", fixed="2", methods=("Inner.work",),
-    needs="the input", anomalies=("lost-write",), sign="the sign", is_sign_ordinary=False,
-)  # fmt: skip
+    id="BUG",
+    area="",
+    meaning="",
+    affected="1",
+    fixed="2",
+    methods=("Inner.work",),
+    needs="the input",
+    anomalies=("lost-write",),
+    sign="the sign",
+    is_sign_ordinary=False,
+)
 ENTERED = Method(owner="kafka.Outer$Inner", name="work", line=1, size=20, executed=5)
 
 
@@ -60,11 +68,17 @@ def test_a_find_does_not_count_if_the_fixed_release_shows_the_same(on_fixed, is_
     bug = next(iter(REAL_BUGS.values()))
     searches = [
         RealSearch(
-            kafka=kafka, workload=bug.workload, seed=1, budget_s=1, commit="", at_utc="",
-            verdicts={}, bugs={bug.id: Sighting(outcome=outcome)},
+            kafka=kafka,
+            workload=bug.workload,
+            seed=1,
+            budget_s=1,
+            commit="",
+            at_utc="",
+            verdicts={},
+            bugs={bug.id: Sighting(outcome=outcome)},
         )
         for kafka, outcome in ((bug.affected, "found"), (bug.fixed, on_fixed))
-    ]  # fmt: skip
+    ]
 
     assert results_of(searches)[0].is_found is is_found
 
@@ -86,9 +100,15 @@ def test_a_miss_is_blamed_on_a_race_only_if_its_code_was_executed(outcome, is_ra
 def test_the_page_has_the_budget_and_the_leader_changes_of_the_latest_search():
     bug = REAL_BUGS["KAFKA-18991"]
     old = RealSearch(
-        kafka="4.0.0", workload="send_poll", seed=1, budget_s=1200, commit="old", at_utc="",
-        verdicts={}, bugs={bug.id: Sighting(outcome="executed")},
-    )  # fmt: skip
+        kafka="4.0.0",
+        workload="send_poll",
+        seed=1,
+        budget_s=1200,
+        commit="old",
+        at_utc="",
+        verdicts={},
+        bugs={bug.id: Sighting(outcome="executed")},
+    )
     new = replace(old, budget_s=900, commit="new", leader_changes_an_hour=1234.4)
 
     before, after = (real_results(results_of(each)) for each in ([old], [old, new]))

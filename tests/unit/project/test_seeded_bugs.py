@@ -116,12 +116,14 @@ def test_a_trial_gives_the_search_only_the_workload():
 def test_a_known_finding_is_not_new_and_does_not_stop_a_search(kinds, new):
     defects = {"last-known": ("KAFKA-17754",), "explained": ()}
     result = ScenarioResult(
-        settings={"number": 1}, verdict=Verdict.INVALID, reasons=(),
+        settings={"number": 1},
+        verdict=Verdict.INVALID,
+        reasons=(),
         anomalies={"lost-write": AnomalyCount(count=3, permitted=False)},
         fingerprints=tuple(
             Fingerprint(anomaly="lost-write", kind=kind, defects=defects[kind]) for kind in kinds
         ),
-    )  # fmt: skip
+    )
     known = AcceptedFindings(builtin=True)
     search = Search(
         settings=read_flags({}), kafka="4.4.0", seed=1, stop_at=frozenset({"lost-write"})
@@ -174,12 +176,17 @@ class Bench:
         run.update(scenario="mixed", seed=5, settings=settings)
         shown = wanted.bug.anomalies[0]
         found = {
-            "run": run.name, "forbidden": {shown.partition("(")[0]: 1}, "shown": [shown],
+            "run": run.name,
+            "forbidden": {shown.partition("(")[0]: 1},
+            "shown": [shown],
             "new": [shown] * self.is_new,
-        }  # fmt: skip
+        }
         document = {
-            "found": [found], "runs": [{"verdict": "INVALID"}], "situations": {}, "elapsed_s": 70,
-        }  # fmt: skip
+            "found": [found],
+            "runs": [{"verdict": "INVALID"}],
+            "situations": {},
+            "elapsed_s": 70,
+        }
         return trial_of(wanted, document, judged_s=lambda _: 60.0, folder=folder)
 
     def _replay(self, command, log, stop: threading.Event):

@@ -15,9 +15,12 @@ EARLY = DefectMatch(
 def stored(folder, verdict, code, *, matches=(), **anomalies):
     reason = VerdictReason(code=code, text="why")
     report = Report(
-        verdict=verdict, reasons=("why",), reason_details=(reason,), known_defects=matches,
+        verdict=verdict,
+        reasons=("why",),
+        reason_details=(reason,),
+        known_defects=matches,
         anomalies={name.replace("_", "-"): each for name, each in anomalies.items()},
-    )  # fmt: skip
+    )
     write_verdict(folder, report)
     return folder
 

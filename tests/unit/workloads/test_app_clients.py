@@ -38,9 +38,16 @@ def renderer(record):
 
 def feeder_settings(folder, command=""):
     return FeederSettings(
-        **CLIENT, process=1, history=str(folder / "feeder"), topic=FEED, partitions=2,
-        record_size_bytes=100, app_formats={"inputs": {FEED: {}}}, command=command, cwd=str(folder),
-    )  # fmt: skip
+        **CLIENT,
+        process=1,
+        history=str(folder / "feeder"),
+        topic=FEED,
+        partitions=2,
+        record_size_bytes=100,
+        app_formats={"inputs": {FEED: {}}},
+        command=command,
+        cwd=str(folder),
+    )
 
 
 def observer_settings(folder, **more):
@@ -109,9 +116,13 @@ def test_a_changed_input_is_a_damaged_record():
 def test_an_id_is_found_in_the_key_the_value_and_the_headers(tmp_path):
     recorder = OutputRecorder(settings := observer_settings(tmp_path))
     parts = {
-        "key": token(1).encode(), "value": token(2).encode(), "topic": "out", "partition": 0,
-        "offset": 0, "headers": [("empty", None), ("cause", token(3).encode())],
-    }  # fmt: skip
+        "key": token(1).encode(),
+        "value": token(2).encode(),
+        "topic": "out",
+        "partition": 0,
+        "offset": 0,
+        "headers": [("empty", None), ("cause", token(3).encode())],
+    }
 
     recorder.polled(
         0, [SimpleNamespace(**{n: lambda part=part: part for n, part in parts.items()})]
@@ -193,9 +204,12 @@ def test_a_dump_that_lacks_earlier_ids_counts_only_if_nothing_failed(tmp_path, c
     live.record(Control())
     recorder.close()
     final, recorder = dump_of(
-        tmp_path / "final", command, is_final=True, usual_error_lines=live.usual_error_lines,
+        tmp_path / "final",
+        command,
+        is_final=True,
+        usual_error_lines=live.usual_error_lines,
         earlier_history=str(tmp_path / "live" / "observer"),
-    )  # fmt: skip
+    )
 
     assert final.record(Control(), is_last_try=False)
     assert final.record(Control()).partition("had before. ")[2] == problem

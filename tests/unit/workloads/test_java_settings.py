@@ -29,10 +29,14 @@ def test_the_java_client_has_the_version_of_the_brokers():
 
 @pytest.mark.parametrize(
     ("flags", "size"),
-    [({"client": "java"}, 16_384), ({"client": "java", "client_defaults": "on"}, 16_384),
-     ({"client": "java", "batch_size": 1_000_000}, 1_000_000),
-     ({"client": "java", "producer_config": ["batch.size=1000000"]}, 1_000_000), ({}, 1_000_000)],
-)  # fmt: skip
+    [
+        ({"client": "java"}, 16_384),
+        ({"client": "java", "client_defaults": "on"}, 16_384),
+        ({"client": "java", "batch_size": 1_000_000}, 1_000_000),
+        ({"client": "java", "producer_config": ["batch.size=1000000"]}, 1_000_000),
+        ({}, 1_000_000),
+    ],
+)
 def test_the_java_client_has_its_own_batch_size_unless_one_is_given(flags, size):
     scenario = scenario_of(flags)
 

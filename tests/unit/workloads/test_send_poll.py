@@ -144,9 +144,16 @@ def test_the_contract_decides_acks_and_idempotence() -> None:
 )
 def test_send_poll_inherits_the_settings_that_it_shares(other: object) -> None:
     assert SendPoll.like(other, subscribers=2, producers=1, seek_s=1.5, rate_per_s=7) == SendPoll(
-        topic="t", partitions=4, consumers=3, compression="lz4", read_limit_s=9,
-        subscribers=2, producers=1, seek_s=1.5, rate_per_s=7,
-    )  # fmt: skip
+        topic="t",
+        partitions=4,
+        consumers=3,
+        compression="lz4",
+        read_limit_s=9,
+        subscribers=2,
+        producers=1,
+        seek_s=1.5,
+        rate_per_s=7,
+    )
 
 
 def test_inherited_settings_have_the_same_limits() -> None:

@@ -38,8 +38,10 @@ def test_the_stages_are_ordered_by_their_topics_and_describe_the_whole_path():
         ("store", "payments", ("payments",), 1, "exactly-once"),
     ]
     assert [topic.name for topic in workload.topics(scenario().contract)] == [
-        "orders", "payments", "dead",
-    ]  # fmt: skip
+        "orders",
+        "payments",
+        "dead",
+    ]
 
 
 def test_a_stage_can_take_the_feed():
@@ -95,9 +97,13 @@ def test_a_file_and_a_stored_run_keep_the_stages_without_their_passwords(tmp_pat
 
 def test_only_the_first_case_and_the_faults_on_brokers_are_tried_once_for_all_stages():
     assert {name for name, case in CASES.items() if is_shared(case)} == {
-        "kill-before-first-commit", "leader-deposed", "group-coordinator-killed",
-        "txn-coordinator-killed", "rolling-restart", "burst",
-    }  # fmt: skip
+        "kill-before-first-commit",
+        "leader-deposed",
+        "group-coordinator-killed",
+        "txn-coordinator-killed",
+        "rolling-restart",
+        "burst",
+    }
 
 
 @pytest.mark.parametrize("name", ["transactional-input", "malformed-input"])
@@ -116,8 +122,9 @@ def test_a_dead_letter_topic_excuses_only_its_own_branch():
     rule = spec.inferred_rule({bits_of(["payments", "audit"], spec.outputs)})
 
     assert {frozenset(names) for names in rule} == {
-        frozenset({"audit"}), frozenset({"payments", "dead"}),
-    }  # fmt: skip
+        frozenset({"audit"}),
+        frozenset({"payments", "dead"}),
+    }
 
 
 @pytest.mark.parametrize(
@@ -130,9 +137,11 @@ def test_a_dead_letter_topic_excuses_only_its_own_branch():
 )
 def test_repeats_after_a_transactional_stage_name_the_isolation_level(follows, isolation, is_named):
     seen = Symptom(
-        anomaly="app-duplicate", spec=scenario().workload.application.programs[1],
-        profile=AppProfile(isolation=(isolation,)), follows_transactions=follows,
-    )  # fmt: skip
+        anomaly="app-duplicate",
+        spec=scenario().workload.application.programs[1],
+        profile=AppProfile(isolation=(isolation,)),
+        follows_transactions=follows,
+    )
 
     assert ("read_committed" in " ".join(advice_lines(seen, ()))) == is_named
 

@@ -68,9 +68,12 @@ def test_only_the_final_read_and_read_committed_clients_skip_aborted_records() -
         if client.role != "producer"
     }
     assert levels == {
-        100: "read_committed", 150: "read_uncommitted", 200: "read_committed",
-        300: "read_committed", 301: "read_committed",
-    }  # fmt: skip
+        100: "read_committed",
+        150: "read_uncommitted",
+        200: "read_committed",
+        300: "read_committed",
+        301: "read_committed",
+    }
 
 
 @pytest.mark.parametrize("contract", [Contract(), Contract(delivery_timeout_ms=20_000)])

@@ -39,7 +39,10 @@ def test_the_librarys_error_flags_decide_the_recovery_action(
 )
 def test_only_a_definite_error_counts_as_failed(known: dict[str, bool], outcome: OpType) -> None:
     nothing = {
-        "committed": False, "commit_tried": False, "send_failed": False, "taken_over": False,
-    }  # fmt: skip
+        "committed": False,
+        "commit_tried": False,
+        "send_failed": False,
+        "taken_over": False,
+    }
 
     assert txn_outcome(**(nothing | known)) is outcome

@@ -13,10 +13,12 @@ from verifiers.checks.details import columns, input_span
     one="input reached the program's output after a later one with its key",
     many="inputs reached the program's output after later ones with their key",
     kind_phrases={
-        "spread": ("key has outputs in several partitions", "keys have outputs in several "
-                   "partitions"),
+        "spread": (
+            "key has outputs in several partitions",
+            "keys have outputs in several partitions",
+        ),
     },
-)  # fmt: skip
+)
 def app_disorder(app_disorder: DataFrame) -> DataFrame:
     """With --app-ordered, find inputs whose first output follows that of a later input of the key.
 

@@ -13,10 +13,12 @@ from verifiers.checks.details import columns, input_span
     one="input reached the program's output more than once",
     many="inputs reached the program's output more than once",
     kind_phrases={
-        "allowed": ("input was repeated by a stage that may do so", "inputs were repeated by "
-                    "stages that may do so"),
+        "allowed": (
+            "input was repeated by a stage that may do so",
+            "inputs were repeated by stages that may do so",
+        ),
     },
-)  # fmt: skip
+)
 def app_duplicate(app_repeats: DataFrame) -> DataFrame:
     """Find ids that more records of one output have than the input topic has.
 

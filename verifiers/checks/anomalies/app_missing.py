@@ -16,14 +16,20 @@ from verifiers.facts.app.suspects import NEAR_NS
     many="inputs never reached the program's output",
     kind_phrases={
         "vanished": ("input vanished from the dump", "inputs vanished from the dump"),
-        "output-lost": ("output of the program was lost by Kafka", "outputs of the program were "
-                        "lost by Kafka"),
-        "pending": ("input was still waiting in another topic", "inputs were still waiting in "
-                    "another topic"),
-        "unfinished": ("input had not reached the output when the run ended", "inputs had not "
-                       "reached the output when the run ended"),
+        "output-lost": (
+            "output of the program was lost by Kafka",
+            "outputs of the program were lost by Kafka",
+        ),
+        "pending": (
+            "input was still waiting in another topic",
+            "inputs were still waiting in another topic",
+        ),
+        "unfinished": (
+            "input had not reached the output when the run ended",
+            "inputs had not reached the output when the run ended",
+        ),
     },
-)  # fmt: skip
+)
 def app_missing(app_absent: DataFrame) -> DataFrame:
     """Find inputs that Kafka kept or the feed confirmed, and that a required output lacks.
 

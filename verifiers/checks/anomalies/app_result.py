@@ -17,13 +17,17 @@ from verifiers.facts.causes.time_limits import overdue
     many="differences from the expected result",
     kind_phrases={
         "repeated": ("expected row was repeated", "expected rows were repeated"),
-        "unconfirmed": ("difference may come from inputs with an unknown outcome", "differences "
-                        "may come from inputs with an unknown outcome"),
-        "rounding": ("row differs by no more than the rounding of 32-bit floats", "rows differ by "
-                     "no more than the rounding of 32-bit floats"),
+        "unconfirmed": (
+            "difference may come from inputs with an unknown outcome",
+            "differences may come from inputs with an unknown outcome",
+        ),
+        "rounding": (
+            "row differs by no more than the rounding of 32-bit floats",
+            "rows differ by no more than the rounding of 32-bit floats",
+        ),
         "unfinished": ("difference may have been a delay", "differences may have been delays"),
     },
-)  # fmt: skip
+)
 def app_result(app_wrong_rows: DataFrame) -> DataFrame:
     """Find the rows in which `--app-actual` differs from `--app-expect`, or `--app-where` fails.
 
@@ -44,9 +48,11 @@ def app_result(app_wrong_rows: DataFrame) -> DataFrame:
     return offences(
         app_wrong_rows,
         span=overdue(
-            until_ns=F.when(F.col("has_lasted"), time_ns), waited_s=limit_s, limit_s=limit_s,
+            until_ns=F.when(F.col("has_lasted"), time_ns),
+            waited_s=limit_s,
+            limit_s=limit_s,
             span=input_span(time_ns, since_ns=F.col("since_ns")),
         ),
         detail=columns("row", "expected", "actual", "difference", "fault_id")
         | columns(nearest_fault="fault"),
-    )  # fmt: skip
+    )

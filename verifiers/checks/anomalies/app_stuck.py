@@ -15,15 +15,21 @@ from verifiers.facts.causes.time_limits import overdue
     one="input was not processed, because the program stopped making progress",
     many="inputs were not processed, because the program stopped making progress",
     kind_phrases={
-        "hung": ("hang: the program stayed up and did no work", "hangs: the program stayed up and "
-                 "did no work"),
+        "hung": (
+            "hang: the program stayed up and did no work",
+            "hangs: the program stayed up and did no work",
+        ),
         "probed": ("hang was ended by a restart", "hangs were ended by a restart"),
-        "unconfirmed": ("hang was not confirmed by the logs", "hangs were not confirmed by the "
-                        "logs"),
-        "unfinished": ("input was not yet processed when the run ended", "inputs were not yet "
-                       "processed when the run ended"),
+        "unconfirmed": (
+            "hang was not confirmed by the logs",
+            "hangs were not confirmed by the logs",
+        ),
+        "unfinished": (
+            "input was not yet processed when the run ended",
+            "inputs were not yet processed when the run ended",
+        ),
     },
-)  # fmt: skip
+)
 def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
     """Find due inputs that the program has not reached, or that it holds without committing.
 
@@ -48,11 +54,13 @@ def app_stuck(app_absent: DataFrame, app_hangs: DataFrame) -> DataFrame:
         app_hangs,
         time_ns="from_ns",
         span=overdue(
-            until_ns=F.col("until_ns"), waited_s=hung_s, limit_s=hung_s,
+            until_ns=F.col("until_ns"),
+            waited_s=hung_s,
+            limit_s=hung_s,
             span=input_span(F.col("until_ns"), since_ns=F.col("from_ns")),
         ),
         detail={"still_s": hung_s} | columns("stage", "fault_id", nearest_fault="fault"),
-    )  # fmt: skip
+    )
     unreached = offences(
         app_absent.where(is_unreached),
         kind=F.when(is_stalled, "stalled").otherwise("unfinished"),

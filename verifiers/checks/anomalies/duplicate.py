@@ -33,9 +33,12 @@ def duplicate(suspect_records: DataFrame, bumped_batches: DataFrame) -> DataFram
     last_ns = F.greatest("complete_ns", "polled_ns")
     epoch = Window.partitionBy("topic", "partition", "producer_id", "producer_epoch")
     bumped = bumped_batches.select(
-        F.col("topic").alias("of_topic"), F.col("partition").alias("of_partition"), "base_offset",
-        "last_offset", F.min("base_offset").over(epoch).alias("epoch_start"),
-    ).distinct()  # fmt: skip
+        F.col("topic").alias("of_topic"),
+        F.col("partition").alias("of_partition"),
+        "base_offset",
+        "last_offset",
+        F.min("base_offset").over(epoch).alias("epoch_start"),
+    ).distinct()
     has_copy = (
         (F.col("topic") == F.col("of_topic"))
         & (F.col("final_partition") == F.col("of_partition"))

@@ -46,10 +46,12 @@ def hanging_transaction(
     kind = (
         F.when(state.isNull(), "forgotten")
         .when(state.isin(*_ENDED), "ended")
-        .when(state == "Ongoing", F.when(began_another, "ended").when(~is_added, "not-added")
-              .when(is_late, "overdue"))
+        .when(
+            state == "Ongoing",
+            F.when(began_another, "ended").when(~is_added, "not-added").when(is_late, "overdue"),
+        )
         .when(is_late, "unmarked")
-    )  # fmt: skip
+    )
     hanging = joined.withColumn("kind", kind).where(F.col("kind").isNotNull())
     owner = columns("producer_id", "producer_epoch", "transactional_id", "state")
     span = overdue(

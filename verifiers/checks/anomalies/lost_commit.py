@@ -14,9 +14,17 @@ from verifiers.facts.history.unanswered_commits import with_unanswered_commit
 from verifiers.spark.columns import INT, LONG, TEXT, struct
 
 _BEHIND_SCHEMA = struct(
-    process=INT, topic=TEXT, partition=INT, time_ns=LONG, fetched=LONG, asked_ns=LONG, group=TEXT,
-    offset=LONG, committed_by=INT, committed_ns=LONG,
-)  # fmt: skip
+    process=INT,
+    topic=TEXT,
+    partition=INT,
+    time_ns=LONG,
+    fetched=LONG,
+    asked_ns=LONG,
+    group=TEXT,
+    offset=LONG,
+    committed_by=INT,
+    committed_ns=LONG,
+)
 
 
 @shared_frame("fetches_behind", columns=_BEHIND_SCHEMA)

@@ -82,13 +82,18 @@ def _loss_ranks(lacking: DataFrame, losses: DataFrame, loss_causes: DataFrame) -
     Acknowledged records are already in `losses`, with their location on disk.
     """
     unknown = lacking.where(F.col("type") == "info").select(
-        "topic", "partition", "offset", "value", "invoke_ns", "complete_ns",
+        "topic",
+        "partition",
+        "offset",
+        "value",
+        "invoke_ns",
+        "complete_ns",
         *(
             F.lit(None).cast("string").alias(name)
             for name in ("held_by", "lacking", "replaced_on", "marker")
         ),
         *(F.lit(None).cast("long").alias(name) for name in ("marker_at", "reused_ns")),
-    )  # fmt: skip
+    )
     kinds = losses.select("topic", "value", "kind").unionByName(
         with_causes(unknown, loss_causes).select("topic", "value", "kind")
     )

@@ -9,33 +9,46 @@ _TRANSLATION = struct(
     topic=TEXT, partition=INT, group=TEXT, kind=TEXT, upstream=LONG, downstream=LONG
 )
 
-# fmt: off
 declare(
     "mirror_copies",
     "One row per record of the mirror's source or target, with its copies.",
     struct(
-        topic=TEXT, partition=INT, offset=LONG, timestamp_ms=LONG, written=LONG, committed=LONG,
-        copies=LONG, first_copy=LONG, last_copy=LONG, is_changed=BOOL, first_copied=LONG,
-        last_copied=LONG, resumes_at=LONG, overtaken_by=LONG,
+        topic=TEXT,
+        partition=INT,
+        offset=LONG,
+        timestamp_ms=LONG,
+        written=LONG,
+        committed=LONG,
+        copies=LONG,
+        first_copy=LONG,
+        last_copy=LONG,
+        is_changed=BOOL,
+        first_copied=LONG,
+        last_copied=LONG,
+        resumes_at=LONG,
+        overtaken_by=LONG,
     ),
-    feature=MIRROR, described_by=copies.copies,
+    feature=MIRROR,
+    described_by=copies.copies,
 )
 declare(
     "mirror_wrong_offsets",
     "One row per wrong translation of an `upstream` offset. `kind` is that of `mirror-offset`, and "
     "a group would first skip the source's offset `skips`.",
-    struct(_TRANSLATION, skips=LONG), feature=MIRROR,
+    struct(_TRANSLATION, skips=LONG),
+    feature=MIRROR,
 )
 declare(
     "mirror_wrong_checkpoints",
     "One row per checkpoint that is missing, or is below the `previous` one. `kind` is that of "
     "`mirror-checkpoint`.",
-    struct(_TRANSLATION, previous=LONG), feature=MIRROR,
+    struct(_TRANSLATION, previous=LONG),
+    feature=MIRROR,
 )
 declare(
     "mirror_stalls",
     "One row per wait in which MirrorMaker wrote nothing of a `kind`, until `time_ns`, and "
     "per task that has failed with an `error`.",
-    STALLS_SCHEMA, feature=MIRROR,
+    STALLS_SCHEMA,
+    feature=MIRROR,
 )
-# fmt: on

@@ -8,9 +8,16 @@ from verifiers.run_folder.schema import MOPS_SCHEMA, OPS_SCHEMA
 from verifiers.spark.columns import LONG, TEXT, struct
 
 STEPS_SCHEMA = struct(
-    JUMPS_SCHEMA, position=LONG, prev_position=LONG, complete_ns=LONG, facts=MapType(TEXT, TEXT),
-    step=TEXT, type=TEXT, delta=LONG, prev_unsettled_ns=LONG,
-)  # fmt: skip
+    JUMPS_SCHEMA,
+    position=LONG,
+    prev_position=LONG,
+    complete_ns=LONG,
+    facts=MapType(TEXT, TEXT),
+    step=TEXT,
+    type=TEXT,
+    delta=LONG,
+    prev_unsettled_ns=LONG,
+)
 """Two consecutive polls or sends, with the columns of `poll_jumps` and `reordered_sends`."""
 
 declare(

@@ -33,12 +33,31 @@ _OUTPUTS_SCHEMA = struct(
 )
 _PACKED_SCHEMA = struct(task=INT, topic=TEXT, packed=BinaryType())
 _IDS_SCHEMA = struct(
-    topic=TEXT, value=LONG, partition=INT, invoke_ns=LONG, complete_ns=LONG, offset=LONG,
-    in_topic_ns=LONG, final_in=LONG, seen_in=LONG, first_ns=LONG, last_ns=LONG, copies=LONG,
-    outputs=LONG, key=INT, type=TEXT, repeats=LONG, repeated_in=INT, position=LONG,
-    entered=LONG, left=LONG, passed=LONG, repeated_by=LONG, repeat_kind=INT,
+    topic=TEXT,
+    value=LONG,
+    partition=INT,
+    invoke_ns=LONG,
+    complete_ns=LONG,
+    offset=LONG,
+    in_topic_ns=LONG,
+    final_in=LONG,
+    seen_in=LONG,
+    first_ns=LONG,
+    last_ns=LONG,
+    copies=LONG,
+    outputs=LONG,
+    key=INT,
+    type=TEXT,
+    repeats=LONG,
+    repeated_in=INT,
+    position=LONG,
+    entered=LONG,
+    left=LONG,
+    passed=LONG,
+    repeated_by=LONG,
+    repeat_kind=INT,
     read_at=ArrayType(LONG),
-)  # fmt: skip
+)
 ROWS_PER_TASK = 1_000_000
 """A task holds its evidence in memory."""
 

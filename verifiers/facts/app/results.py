@@ -27,14 +27,31 @@ from verifiers.spark.plans import in_session, union
 from verifiers.spark.session import tuned
 
 _POINT = struct(
-    point=INT, since_ns=LONG, time_ns=LONG, still_ns=LONG, fault_id=TEXT, fault=TEXT,
+    point=INT,
+    since_ns=LONG,
+    time_ns=LONG,
+    still_ns=LONG,
+    fault_id=TEXT,
+    fault=TEXT,
     is_of_start=BOOL,
-)  # fmt: skip
+)
 WRONG_ROWS_SCHEMA = struct(
-    topic=TEXT, row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, since_ns=LONG,
-    time_ns=LONG, read_ns=LONG, limit_s=DOUBLE, has_lasted=BOOL, fault_id=TEXT, fault=TEXT,
-    is_overwritten=BOOL, is_reset=BOOL,
-)  # fmt: skip
+    topic=TEXT,
+    row=TEXT,
+    kind=TEXT,
+    expected=TEXT,
+    actual=TEXT,
+    difference=TEXT,
+    since_ns=LONG,
+    time_ns=LONG,
+    read_ns=LONG,
+    limit_s=DOUBLE,
+    has_lasted=BOOL,
+    fault_id=TEXT,
+    fault=TEXT,
+    is_overwritten=BOOL,
+    is_reset=BOOL,
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,11 +81,16 @@ def compare_results(
     with tuned(queries.spark, rows=sum(cut.rows for cut in last.values())):
         outcomes, problems = _outcomes(queries, app)
         texts = asdict(spec.queries or Queries())
-        rows, section = None, ResultSection(
-            queries={name: text for name, text in texts.items() if text},
-            comparisons=len(outcomes), expected=outcomes[-1][1].expected if outcomes else 0,
-            wrong=0, rows=(),
-        )  # fmt: skip
+        rows, section = (
+            None,
+            ResultSection(
+                queries={name: text for name, text in texts.items() if text},
+                comparisons=len(outcomes),
+                expected=outcomes[-1][1].expected if outcomes else 0,
+                wrong=0,
+                rows=(),
+            ),
+        )
         if outcomes:
             section["outputs"] = check_outputs(queries, outcomes[0][0])
             if blind := why_blind(section["outputs"], spec):
@@ -97,9 +119,10 @@ def _totals(wrong: DataFrame) -> Row:
     is_left = F.bool_or(F.col("is_left") | F.col("is_of_start")).alias("is_left")
     found = wrong.groupBy("row", "time_ns").agg(F.count("*").alias("rows"), is_left)
     keys = found.groupBy("row").agg(
-        F.max("rows").alias("rows"), F.bool_or("is_left").alias("is_left"),
+        F.max("rows").alias("rows"),
+        F.bool_or("is_left").alias("is_left"),
         F.collect_list("time_ns").alias("times"),
-    )  # fmt: skip
+    )
     counts = (F.expr(f"coalesce(sum({each}), 0)") for each in ("rows", "if(is_left, rows, 0)"))
     times = F.sort_array(F.array_distinct(F.flatten(F.collect_list("times"))))
     return keys.agg(*counts, times).collect()[0]

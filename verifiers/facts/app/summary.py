@@ -85,11 +85,13 @@ def group_violations(frames: Mapping[str, DataFrame]) -> dict[int, list[Row]]:
     defaults |= {"partition": F.lit(0), "offset": F.lit(0).cast("long")}
     marked = [
         frame.select(
-            F.lit(anomaly).alias("anomaly"), "topic", "fault_id",
+            F.lit(anomaly).alias("anomaly"),
+            "topic",
+            "fault_id",
             *(name if name in frame.columns else defaults[name].alias(name) for name in defaults),
         )
         for anomaly, frame in frames.items()
-    ]  # fmt: skip
+    ]
     groups = union(marked).groupBy("topic", "anomaly", *_TRAITS, "fault_id", "partition")
     rows = groups.agg(F.count("*").alias("count"), F.max("offset").alias("last")).collect()
     return by_key(rows, lambda row: number_of(row["topic"]))

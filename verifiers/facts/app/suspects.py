@@ -32,21 +32,39 @@ NEAR_NS = 10 * S
 
 _SUSPECT = struct(
     fault_id=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, handicap_ns=LONG, is_case=BOOL
-)  # fmt: skip
+)
 _REQUIREMENT = struct(
     bits=LONG, topic_bits=LONG, text=TEXT, is_awaited=BOOL, feeding=LONG, given=LONG
 )
 _STAGE = struct(name=TEXT, number=INT, may_lose=BOOL, earlier_stages=LONG, earlier_places=LONG)
 _PENDING_SCHEMA = struct(topic=TEXT, value=LONG, pending_in=TEXT)
 _RUNS_SCHEMA = struct(
-    topic=TEXT, ready_ns=LONG, due_ns=LONG, awaited_ns=LONG, wait=TEXT, still_s=TEXT, is_read=BOOL,
-    is_ordered=BOOL, output_names=ArrayType(TEXT), suspects=ArrayType(_SUSPECT),
-    commits=MapType(INT, struct(offset=LONG, group=TEXT)), rule=ArrayType(_REQUIREMENT),
-    kept_load=BOOL, begun=MapType(INT, LONG), is_spread=BOOL, alternatives=ArrayType(LONG),
-    divided=ArrayType(LONG), calm_from_ns=LONG, calm_until_ns=LONG, records_vanished=BOOL,
-    stops=ArrayType(struct(at_ns=LONG, why=TEXT, stage=TEXT)), read_ns=LONG,
-    stages=ArrayType(_STAGE), writers=ArrayType(LONG), ends=INT,
-)  # fmt: skip
+    topic=TEXT,
+    ready_ns=LONG,
+    due_ns=LONG,
+    awaited_ns=LONG,
+    wait=TEXT,
+    still_s=TEXT,
+    is_read=BOOL,
+    is_ordered=BOOL,
+    output_names=ArrayType(TEXT),
+    suspects=ArrayType(_SUSPECT),
+    commits=MapType(INT, struct(offset=LONG, group=TEXT)),
+    rule=ArrayType(_REQUIREMENT),
+    kept_load=BOOL,
+    begun=MapType(INT, LONG),
+    is_spread=BOOL,
+    alternatives=ArrayType(LONG),
+    divided=ArrayType(LONG),
+    calm_from_ns=LONG,
+    calm_until_ns=LONG,
+    records_vanished=BOOL,
+    stops=ArrayType(struct(at_ns=LONG, why=TEXT, stage=TEXT)),
+    read_ns=LONG,
+    stages=ArrayType(_STAGE),
+    writers=ArrayType(LONG),
+    ends=INT,
+)
 _HANGS_SCHEMA = struct(topic=TEXT, kind=TEXT, from_ns=LONG, until_ns=LONG, stage=TEXT)
 _ENDS_SCHEMA = struct(topic=TEXT, partition=INT, end=LONG, input=TEXT, until_ns=LONG)
 _CRASHES_SCHEMA = struct(topic=TEXT, instance=INT, crash=TEXT, crashed_ns=LONG, stage=TEXT)

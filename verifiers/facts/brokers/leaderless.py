@@ -112,8 +112,12 @@ def leaderless_quorums(run: RunInput, logs: NodeLogs, timeline: Timeline) -> lis
     elected_ns = {entry.from_ns for entry in elections}
     return [
         {
-            "topic": "", "from_ns": from_ns, "to_ns": to_ns, "bound_s": bound_s,
-            "was_elected": to_ns in elected_ns, "voters": ",".join(map(str, sorted(quorum.voters))),
+            "topic": "",
+            "from_ns": from_ns,
+            "to_ns": to_ns,
+            "bound_s": bound_s,
+            "was_elected": to_ns in elected_ns,
+            "voters": ",".join(map(str, sorted(quorum.voters))),
             "campaigns": sum(
                 role.name in _CAMPAIGNS and from_ns <= role.at_ns <= to_ns
                 for own in roles.values()
@@ -124,7 +128,7 @@ def leaderless_quorums(run: RunInput, logs: NodeLogs, timeline: Timeline) -> lis
         if gap[1] - gap[0] > bound_s * 1e9
         for from_ns, to_ns in _electable(quorum, *gap)
         if to_ns - from_ns > bound_s * 1e9
-    ]  # fmt: skip
+    ]
 
 
 def _has_known_exits(node: NodeProcesses) -> bool:

@@ -138,11 +138,15 @@ def _entries(node: int, log: Path, clock: BrokerClock, origin_ns: int) -> list[L
             if is_kept:
                 entries.append(
                     LogEntry(
-                        node=node, from_ns=span_ns[0] - rounded_ns, to_ns=span_ns[1], trace=trace,
-                        message=line[head.end() :].rstrip(), is_stopping=is_stopping,
+                        node=node,
+                        from_ns=span_ns[0] - rounded_ns,
+                        to_ns=span_ns[1],
+                        trace=trace,
+                        message=line[head.end() :].rstrip(),
+                        is_stopping=is_stopping,
                         is_error=head[1] == "ERROR",
                     )
-                )  # fmt: skip
+                )
     return entries
 
 

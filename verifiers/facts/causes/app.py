@@ -63,11 +63,14 @@ def suspects(events: RunEvents, app: AppRecord) -> list[Suspect]:
     ends_ns = [*(case.from_ns for case, _ in tried[1:]), last_ns]
     return others + [
         replace(
-            fault, from_ns=case.from_ns, handicap_ns=0, is_case=True,
+            fault,
+            from_ns=case.from_ns,
+            handicap_ns=0,
+            is_case=True,
             to_ns=app.calm_ns[0] if case is app.first_case else end_ns,
         )
         for (case, fault), end_ns in zip(tried, ends_ns, strict=False)
-    ]  # fmt: skip
+    ]
 
 
 def own_stops(events: RunEvents, app: AppRecord) -> list[tuple[int, str]]:

@@ -83,9 +83,12 @@ def _by_producers(events: RunEvents) -> Iterator[ClosedConnection]:
 def _closed(process: int, broker: int | None, at_ns: int, unread_ns: int) -> ClosedConnection:
     # A producer keeps writing until it notices.
     return ClosedConnection(
-        process=process, broker=broker, at_ns=at_ns,
-        since_ns=at_ns - unread_ns, until_ns=at_ns + METADATA_NS,
-    )  # fmt: skip
+        process=process,
+        broker=broker,
+        at_ns=at_ns,
+        since_ns=at_ns - unread_ns,
+        until_ns=at_ns + METADATA_NS,
+    )
 
 
 def reconnects(loss_causes: Iterable[Mapping[str, Any]]) -> Iterator[CauseWindow]:

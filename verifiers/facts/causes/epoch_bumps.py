@@ -26,6 +26,10 @@ def epoch_bumps(events: RunEvents) -> Iterator[CauseWindow]:
                 causes.append((at_ns, "was rejected"))
     for at_ns, verb in sorted({(at_ns // S * S, verb) for at_ns, verb in causes}):
         yield CauseWindow(
-            cause=Cause.EPOCH_BUMP, text=f"a batch of inputs {verb} at {at(events, at_ns)}",
-            at_ns=at_ns - S, from_ns=at_ns - S, to_ns=at_ns + _RESPONSE_NS, effect=Effect.NEW_EPOCH,
-        )  # fmt: skip
+            cause=Cause.EPOCH_BUMP,
+            text=f"a batch of inputs {verb} at {at(events, at_ns)}",
+            at_ns=at_ns - S,
+            from_ns=at_ns - S,
+            to_ns=at_ns + _RESPONSE_NS,
+            effect=Effect.NEW_EPOCH,
+        )

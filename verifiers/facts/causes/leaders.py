@@ -91,10 +91,13 @@ def _isolated_leaders(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWi
             is_hindered = may_fence and not traits.is_harmless and before.leader in fault.victims
             if (traits.deposes_silently and is_cut) or is_hindered:
                 yield CauseWindow(
-                    cause=Cause.ISOLATED_LEADER, at_ns=before.to_ns, from_ns=before.to_ns,
+                    cause=Cause.ISOLATED_LEADER,
+                    at_ns=before.to_ns,
+                    from_ns=before.to_ns,
                     text=f"{_election_text(events, tp, before, after)}, during {fault.name}",
-                    to_ns=later(fault.end_ns, RECONNECT_NS), tp=tp,
-                )  # fmt: skip
+                    to_ns=later(fault.end_ns, RECONNECT_NS),
+                    tp=tp,
+                )
 
 
 def isr_changes(events: RunEvents, tp: TopicPartition) -> Iterator[CauseWindow]:

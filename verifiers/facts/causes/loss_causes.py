@@ -161,10 +161,14 @@ def _of_change(
     stale_ns = _STALE_NS if events.run.contract.acks == "0" else 0
     until_ns = max(change.at_ns + stale_ns, acknowledges_until_ns(events, change))
     return _row(
-        *change.partition, cause,
-        at_ns=change.at_ns, until_ns=until_ns, cut_to=begin, is_lead=True,
+        *change.partition,
+        cause,
+        at_ns=change.at_ns,
+        until_ns=until_ns,
+        cut_to=begin,
+        is_lead=True,
         is_cut_later=is_cut_later,
-    )  # fmt: skip
+    )
 
 
 def _of_returning_leaders(
@@ -215,9 +219,14 @@ def _of_last_known(
         offset=begin,
     )
     return _row(
-        *change.partition, cause,
-        at_ns=change.at_ns, until_ns=change.at_ns, cut_to=begin, is_last_known=True, is_lead=True,
-    )  # fmt: skip
+        *change.partition,
+        cause,
+        at_ns=change.at_ns,
+        until_ns=change.at_ns,
+        cut_to=begin,
+        is_last_known=True,
+        is_lead=True,
+    )
 
 
 def _next_epoch(
@@ -257,10 +266,18 @@ def _is_cut_later(
 def _of_cut(events: RunEvents, at_ns: int, cut: Truncation) -> dict[str, Any]:
     cause = _truncation_cause(events, at_ns, cut)
     return _row(
-        cut.topic, cut.partition, cause,
-        at_ns=at_ns, until_ns=at_ns, cut_to=cut.to, cut_end=cut.end, takes_a_copy=bool(cut.cause),
-        is_reset=cut.is_reset, cut_by=cut.who, cut_at_utc=cut.at_utc,
-    )  # fmt: skip
+        cut.topic,
+        cut.partition,
+        cause,
+        at_ns=at_ns,
+        until_ns=at_ns,
+        cut_to=cut.to,
+        cut_end=cut.end,
+        takes_a_copy=bool(cut.cause),
+        is_reset=cut.is_reset,
+        cut_by=cut.who,
+        cut_at_utc=cut.at_utc,
+    )
 
 
 def _truncation_cause(
@@ -366,10 +383,15 @@ def _of_coordinators(events: RunEvents) -> Iterator[dict[str, Any]]:
     }
     for topic, (at_ns, broker) in product(sorted(events.tested), sorted(causes)):
         yield _row(
-            topic, ANY_PARTITION, causes[at_ns, broker],
-            at_ns=at_ns, until_ns=at_ns, takes_a_copy=True, destroys=at_ns in destroyed_ns,
+            topic,
+            ANY_PARTITION,
+            causes[at_ns, broker],
+            at_ns=at_ns,
+            until_ns=at_ns,
+            takes_a_copy=True,
+            destroys=at_ns in destroyed_ns,
             is_of_coordinator=True,
-        )  # fmt: skip
+        )
 
 
 def _choices(cuts: Sequence[tuple[int, Truncation]]) -> Iterator[Sequence[tuple[int, Truncation]]]:
@@ -443,9 +465,13 @@ def _of_connections(events: RunEvents) -> Iterator[dict[str, Any]]:
             at_s = _seconds(events, closed.at_ns)
             cause = LossCause(code=LossCode.CONNECTION_CLOSED, at_s=at_s, broker=closed.broker)
             yield _row(
-                *partition, cause, at_ns=closed.at_ns, since_ns=closed.since_ns,
-                until_ns=closed.until_ns, producer=closed.process,
-            )  # fmt: skip
+                *partition,
+                cause,
+                at_ns=closed.at_ns,
+                since_ns=closed.since_ns,
+                until_ns=closed.until_ns,
+                producer=closed.process,
+            )
 
 
 def _row(topic: str, partition: int, cause: LossCause | None, **columns: Any) -> dict[str, Any]:  # noqa: ANN401 (columns)

@@ -21,10 +21,25 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, DOUBLE, INT, LONG, TEXT, struct
 
 _WINDOW = struct(
-    cause=TEXT, text=TEXT, at_ns=LONG, from_ns=LONG, to_ns=LONG, settled_ns=LONG, process=INT,
-    broker=INT, lowest_offset=LONG, end_offset=LONG, attempts=INT, is_certain=BOOL,
-    lost_share=DOUBLE, node=INT, log=TEXT, effect=TEXT, kept_below=LONG, new_from=LONG,
-)  # fmt: skip
+    cause=TEXT,
+    text=TEXT,
+    at_ns=LONG,
+    from_ns=LONG,
+    to_ns=LONG,
+    settled_ns=LONG,
+    process=INT,
+    broker=INT,
+    lowest_offset=LONG,
+    end_offset=LONG,
+    attempts=INT,
+    is_certain=BOOL,
+    lost_share=DOUBLE,
+    node=INT,
+    log=TEXT,
+    effect=TEXT,
+    kept_below=LONG,
+    new_from=LONG,
+)
 WINDOWS_SCHEMA = struct(of_topic=TEXT, of_partition=INT, windows=ArrayType(_WINDOW))
 """The frame `cause_windows`. ANY_PARTITION has a topic's windows, and the empty topic a run's."""
 MACHINE_PARTITION = ANY_PARTITION - 1

@@ -14,10 +14,16 @@ from verifiers.oracle.causes import Cause
 
 _GROUP_APIS = frozenset(
     {
-        "FindCoordinator", "JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup",
-        "ConsumerGroupHeartbeat", "OffsetCommit", "OffsetFetch",
+        "FindCoordinator",
+        "JoinGroup",
+        "SyncGroup",
+        "Heartbeat",
+        "LeaveGroup",
+        "ConsumerGroupHeartbeat",
+        "OffsetCommit",
+        "OffsetFetch",
     }
-)  # fmt: skip
+)
 _SHARE_APIS = frozenset({"ShareFetch", "ShareAcknowledge", "ShareGroupHeartbeat", "Metadata"})
 _PRODUCE_APIS = frozenset({"Produce", "Metadata"})
 """The requests that share a connection. Whatever happens to one affects the others."""

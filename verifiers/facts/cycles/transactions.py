@@ -33,10 +33,24 @@ _BLOCK_BITS = 26
 """Places are times in ns, so a block is 67 ms: an hour has 54,000 of them."""
 
 TXN_CYCLES_SCHEMA = declared(
-    "topic", "partition", "offset", "value", "cycle", "steps",
-    anomaly=TEXT, process=INT, txn=LONG, time_ns=LONG, topic=TEXT, partition=INT, offset=LONG,
-    value=LONG, transactions=INT, cycle=TEXT, steps=TEXT,
-)  # fmt: skip
+    "topic",
+    "partition",
+    "offset",
+    "value",
+    "cycle",
+    "steps",
+    anomaly=TEXT,
+    process=INT,
+    txn=LONG,
+    time_ns=LONG,
+    topic=TEXT,
+    partition=INT,
+    offset=LONG,
+    value=LONG,
+    transactions=INT,
+    cycle=TEXT,
+    steps=TEXT,
+)
 """One row per strongly connected component and anomaly (G1c or G1c-realtime).
 
 `process`, `txn` and `time_ns` identify the component's first transaction to end, and `transactions`
@@ -82,13 +96,16 @@ def _read_edges(txn_reads: DataFrame, history: History) -> DataFrame:
         .withColumns({"run": run, "kind": F.lit("wr")})
         .withColumnsRenamed(
             {
-                "topic": "key", "process": "to_process", "txn": "to_txn", "sent_by": "from_process",
+                "topic": "key",
+                "process": "to_process",
+                "txn": "to_txn",
+                "sent_by": "from_process",
                 "sent_in": "from_txn",
             }
         )
         .join(ending("from"), ["from_process", "from_txn"])
         .join(ending("to"), ["to_process", "to_txn"])
-    )  # fmt: skip
+    )
 
 
 def _search_edges(edges: pa.Table, *, span: int) -> pa.Table:

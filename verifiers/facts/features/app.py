@@ -70,7 +70,9 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
     assert recorded is not None  # noqa: S101 (the history of a run folder has it)
     candidates: dict[str, Callable[[], DataFrame]] = {
         "app-missing": lambda: suspects.absent(
-            followed, runs, suspects.pending_frame(spark, apps),
+            followed,
+            runs,
+            suspects.pending_frame(spark, apps),
             suspects.vanished_frame(spark, recorded, apps),
         ),
         "app-stuck": lambda: suspects.hangs(spark, apps, runs, recorded),
@@ -79,7 +81,7 @@ def application(inputs: FeatureInputs) -> FeatureFrames:
         "app-disorder": lambda: suspects.disorder(ids, outputs, runs),
         "app-phantom": lambda: suspects.phantoms(followed, runs),
         RESULT: lambda: union(wrong) if wrong else frame_of(spark, [], WRONG_ROWS_SCHEMA),
-    }  # fmt: skip
+    }
     # A frame that is known to be empty is neither planned nor computed.
     may_have_rows = {
         "app-missing": any(t["tested"] > t["arrived"] for t in totals),

@@ -170,9 +170,14 @@ def _wrong_records(stored: DataFrame, sends: DataFrame, partitions: DataFrame) -
         wrong_outcome: its marker contradicts the producer, or another replica.
     """
     sent = sends.select(
-        "topic", "value", "type", "invoke_ns", "complete_ns", F.col("offset").alias("acked_offset"),
+        "topic",
+        "value",
+        "type",
+        "invoke_ns",
+        "complete_ns",
+        F.col("offset").alias("acked_offset"),
         F.col("partition").alias("acked_partition"),
-    )  # fmt: skip
+    )
     is_ok, is_failed, outcome = F.col("type") == "ok", F.col("type") == "fail", F.col("outcome")
     # A retry that the leader recognises as a duplicate may be acknowledged without an offset.
     has_other_offset = F.col("offset") != F.col("acked_offset")
@@ -204,12 +209,18 @@ def _early_jumps(jumps: DataFrame, blocks: DataFrame) -> DataFrame:
     spanned = F.sequence(block_of("due"), block_of(F.col("offset") - 1))
     return (
         jumps.where((F.col("mode") == "assign") & (F.col("offset") > F.col("due")))
-        .select(*_PARTITION, "due", "time_ns", F.explode(spanned).alias("block"),
-                F.col("offset").alias("landed"), F.col("process").alias("reader"))
+        .select(
+            *_PARTITION,
+            "due",
+            "time_ns",
+            F.explode(spanned).alias("block"),
+            F.col("offset").alias("landed"),
+            F.col("process").alias("reader"),
+        )
         .join(F.broadcast(blocks), BLOCK)
         .where(F.col("time_ns") < F.col("removable_ns"))
         .select(*BLOCK, "due", "landed", "reader", "time_ns")
-    )  # fmt: skip
+    )
 
 
 def _early_skips(early: DataFrame, updates: DataFrame) -> DataFrame:

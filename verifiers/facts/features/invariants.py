@@ -15,9 +15,16 @@ NOT_CHECKED = "not_checked"
 NOT_RECORDED = "the run did not record the states of its replicas"
 
 VIOLATIONS_SCHEMA = struct(
-    topic=TEXT, partition=INT, anomaly=TEXT, kind=TEXT, broker=INT, epoch=INT, offset=LONG,
-    time_ns=LONG, steps=TEXT,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    anomaly=TEXT,
+    kind=TEXT,
+    broker=INT,
+    epoch=INT,
+    offset=LONG,
+    time_ns=LONG,
+    steps=TEXT,
+)
 
 
 @feature(
@@ -34,10 +41,17 @@ def invariants(inputs: FeatureInputs) -> FeatureFrames:
         figures[member.number][NOT_CHECKED] = findings.why_not_checked()
         rows += [
             (
-                member.named(each.tp[0]), each.tp[1], str(each.invariant), each.kind, each.broker,
-                each.epoch, each.offset, each.time_ns, json.dumps(sorted(set(each.steps))),
+                member.named(each.tp[0]),
+                each.tp[1],
+                str(each.invariant),
+                each.kind,
+                each.broker,
+                each.epoch,
+                each.offset,
+                each.time_ns,
+                json.dumps(sorted(set(each.steps))),
             )
             for each in findings.violations.values()
-        ]  # fmt: skip
+        ]
     frame = frame_of(inputs.spark, rows, VIOLATIONS_SCHEMA) if rows else None
     return FeatureFrames(by_name={"invariant_violations": frame}, figures=figures)

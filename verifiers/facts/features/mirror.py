@@ -26,9 +26,16 @@ MIRROR = "mirror"
 STALLS_SCHEMA = struct(topic=TEXT, kind=TEXT, time_ns=LONG, still_ms=LONG, error=TEXT)
 
 _PARTITIONS_SCHEMA = struct(
-    topic=TEXT, partition=INT, start=LONG, end=LONG, is_due=BOOL, disaster_ms=LONG,
-    is_exactly_once=BOOL, reads_committed=BOOL, syncs_groups=BOOL,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    start=LONG,
+    end=LONG,
+    is_due=BOOL,
+    disaster_ms=LONG,
+    is_exactly_once=BOOL,
+    reads_committed=BOOL,
+    syncs_groups=BOOL,
+)
 _DUE_SCHEMA = struct(
     topic=TEXT,
     partition=INT,
@@ -119,14 +126,20 @@ def _table(spark: SparkSession, mirrors: Mirrors, file: str, schema: pa.Schema) 
 def _partitions(spark: SparkSession, mirrors: Mirrors) -> DataFrame:
     rows = [
         (
-            member.named(each.topic), each.partition, each.start, each.end, each.is_due,
-            own.read.disaster_ms, own.spec.is_exactly_once,
-            own.spec.reads_committed, own.spec.syncs_groups,
+            member.named(each.topic),
+            each.partition,
+            each.start,
+            each.end,
+            each.is_due,
+            own.read.disaster_ms,
+            own.spec.is_exactly_once,
+            own.spec.reads_committed,
+            own.spec.syncs_groups,
         )
         for member, own in mirrors
         if own.read
         for each in own.read.partitions
-    ]  # fmt: skip
+    ]
     return frame_of(spark, rows, _PARTITIONS_SCHEMA)
 
 
@@ -151,13 +164,17 @@ def _sections(
         own.update(skipped=skipped, read_again=read_again, untranslated=untranslated)
     return {
         member.number: MirrorSection(
-            release=own.spec.release, is_exactly_once=own.spec.is_exactly_once,
-            copied=counts["copied"], uncopied=counts["uncopied"], syncs=counts["sync"],
-            checkpoints=counts["checkpoint"], synced_offsets=counts["group"],
+            release=own.spec.release,
+            is_exactly_once=own.spec.is_exactly_once,
+            copied=counts["copied"],
+            uncopied=counts["uncopied"],
+            syncs=counts["sync"],
+            checkpoints=counts["checkpoint"],
+            synced_offsets=counts["group"],
             failed_tasks=len(own.failed_tasks),
             untested=[*own.spec.other_flows, *own.spec.untested_keys],
             groups={member.own(name): dict(n) for name, n in sorted(groups[member.number].items())},
         )
         for member, own in mirrors
         for counts in [totals[member.number]]
-    }  # fmt: skip
+    }

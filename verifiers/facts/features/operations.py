@@ -13,9 +13,17 @@ from verifiers.spark.columns import DOUBLE, INT, LONG, TEXT, struct
 OPERATIONS = "operations"
 
 CHANGES_SCHEMA = struct(
-    topic=TEXT, partition=INT, fault=TEXT, what=TEXT, requested=TEXT, stuck=TEXT, lost=TEXT,
-    time_ns=LONG, seen=TEXT, healthy_s=DOUBLE,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    fault=TEXT,
+    what=TEXT,
+    requested=TEXT,
+    stuck=TEXT,
+    lost=TEXT,
+    time_ns=LONG,
+    seen=TEXT,
+    healthy_s=DOUBLE,
+)
 """One row per acknowledged change. `topic` is empty for a broker or a feature."""
 
 _AFTERMATH_NS = 30_000_000_000

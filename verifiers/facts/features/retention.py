@@ -126,9 +126,14 @@ def _implied_starts(inputs: FeatureInputs) -> DataFrame:
     jumps = inputs.frames["jumps"].where(F.col("may_be_reset") & (F.col("mode") == "assign"))
     implied = F.create_map(F.lit("landing"), F.col("offset"), F.lit("origin"), F.col("due") + 1)
     return jumps.select(
-        *_PARTITION, "time_ns", "prev_ns", "due", F.col("offset").alias("landed"),
-        F.col("process").alias("reader"), F.explode(implied).alias("source", "start"),
-    )  # fmt: skip
+        *_PARTITION,
+        "time_ns",
+        "prev_ns",
+        "due",
+        F.col("offset").alias("landed"),
+        F.col("process").alias("reader"),
+        F.explode(implied).alias("source", "start"),
+    )
 
 
 def _justified(
@@ -169,10 +174,12 @@ def _justified(
     # A send without a partition may be in any.
     numbers = F.coalesce(F.when(F.col("partition").isNotNull(), F.array("partition")), "partitions")
     invoked = sends.join(F.broadcast(limits), "topic").select(
-        "topic", F.explode(numbers).alias("partition"),
+        "topic",
+        F.explode(numbers).alias("partition"),
         F.coalesce("invoke_ns", F.lit(0)).alias("time_ns"),
-        F.col("offset").alias("end"), F.col("offset").isNull().alias("unplaced"),
-    )  # fmt: skip
+        F.col("offset").alias("end"),
+        F.col("offset").isNull().alias("unplaced"),
+    )
     so_far = {
         "requested": F.max("requested").over(by_time),
         # A send without an offset may have added a record and a marker.

@@ -21,9 +21,18 @@ SHARE_GROUPS = "share-groups"
 RECORD = ["topic", "partition", "offset", "value"]
 
 PARTITIONS_SCHEMA = struct(
-    topic=TEXT, partition=INT, group=TEXT, lock_ns=LONG, delivery_limit=INT, end=LONG, why=TEXT,
-    session_ns=LONG, awaited_ns=LONG, still_s=DOUBLE, bound_s=DOUBLE,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    group=TEXT,
+    lock_ns=LONG,
+    delivery_limit=INT,
+    end=LONG,
+    why=TEXT,
+    session_ns=LONG,
+    awaited_ns=LONG,
+    still_s=DOUBLE,
+    bound_s=DOUBLE,
+)
 """`share_partitions`. `end` and `why` are as in `GroupEnd`."""
 
 
@@ -71,11 +80,18 @@ def _partitions(member: JobRun) -> Iterator[tuple[object, ...]]:
     for partition in sorted({*planned, *(end.partition for end in run.ends if end.topic == topic)}):
         end = ends.get(partition)
         yield (
-            member.named(topic), partition, member.named(group.name),
-            round(group.share.lock_s * 1e9), group.share.delivery_limit,
-            end and end.end, end and end.why, round(group.share.session_s * 1e9),
-            end and end.time_ns, end and end.still_s, end and end.bound_s,
-        )  # fmt: skip
+            member.named(topic),
+            partition,
+            member.named(group.name),
+            round(group.share.lock_s * 1e9),
+            group.share.delivery_limit,
+            end and end.end,
+            end and end.why,
+            round(group.share.session_s * 1e9),
+            end and end.time_ns,
+            end and end.still_s,
+            end and end.bound_s,
+        )
 
 
 def _deliveries(events: DataFrame, polls: DataFrame) -> DataFrame:

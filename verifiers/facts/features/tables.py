@@ -109,12 +109,15 @@ def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame)
         history.events.where(F.col("f") == "seek")
         .join(F.broadcast(limits), "topic")
         .select(
-            *lane, "offset", "delete_retention_ns", F.col("time_ns").alias("begin_ns"),
+            *lane,
+            "offset",
+            "delete_retention_ns",
+            F.col("time_ns").alias("begin_ns"),
             F.least(next_ns, F.col("time_ns") + half_ns).alias("end_ns"),
         )
         .where(F.col("offset") == 0)
         .drop("offset")
-    )  # fmt: skip
+    )
     since = F.col("begin_ns") - (F.col("end_ns") - F.col("begin_ns"))
     windows = inputs.frames["cause_windows"]
     # With racks, a consumer also changes between replicas without an election.

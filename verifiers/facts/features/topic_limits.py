@@ -21,9 +21,16 @@ from verifiers.spark.plans import keep
 
 _SHIFTS = ArrayType(struct(from_ns=LONG, to_ns=LONG, by_ns=LONG))
 _COMPACTED_SCHEMA = struct(
-    topic=TEXT, partitions=INT, hot_keys=LONG, tombstone_percent=LONG, stride=LONG,
-    delete_retention_ns=LONG, min_lag_ns=LONG, may_repeat=BOOL, shifts=_SHIFTS,
-)  # fmt: skip
+    topic=TEXT,
+    partitions=INT,
+    hot_keys=LONG,
+    tombstone_percent=LONG,
+    stride=LONG,
+    delete_retention_ns=LONG,
+    min_lag_ns=LONG,
+    may_repeat=BOOL,
+    shifts=_SHIFTS,
+)
 _EXPIRING_SCHEMA = struct(
     topic=TEXT,
     partitions=ArrayType(INT),
@@ -73,13 +80,16 @@ def compacted_limits(spark: SparkSession, members: Sequence[JobRun]) -> DataFram
                 assert keys is not None  # noqa: S101 (or the topic would not count as compacted)
                 longest_ms = cleanup.delete_retention_ms + cleanup.min_compaction_lag_ms
                 yield (
-                    member.named(topic.name), topic.partitions, keys.hot_keys,
-                    keys.tombstone_percent, keys.stride,
+                    member.named(topic.name),
+                    topic.partitions,
+                    keys.hot_keys,
+                    keys.tombstone_percent,
+                    keys.stride,
                     _at_least_ns(cleanup.delete_retention_ms, member.run),
                     _at_least_ns(cleanup.min_compaction_lag_ms, member.run),
                     not member.run.contract.idempotent,
                     _shifts(member.run, [topic.name], longest_ms),
-                )  # fmt: skip
+                )
 
     return frame_of(spark, list(rows()), _COMPACTED_SCHEMA)
 

@@ -58,9 +58,15 @@ def updates(
         may_be_deleted: a tombstone that was not acknowledged may follow it.
     """
     written = history.sends.where(F.col("type") != "fail").select(
-        "topic", "partition", "offset", "value", "type", "process", "complete_ns",
+        "topic",
+        "partition",
+        "offset",
+        "value",
+        "type",
+        "process",
+        "complete_ns",
         F.coalesce("invoke_ns", F.lit(0)).alias("invoke_ns"),
-    )  # fmt: skip
+    )
     if may_repeat:
         written = written.unionByName(_copies(history, topics), allowMissingColumns=True)
     partition = F.coalesce("partition", (F.col("value") % F.col("partitions")).cast("int"))
@@ -84,7 +90,14 @@ def updates(
     )
     return (
         keyed.select(
-            *KEY, "offset", "value", "type", "process", "invoke_ns", "complete_ns", "tombstone",
+            *KEY,
+            "offset",
+            "value",
+            "type",
+            "process",
+            "invoke_ns",
+            "complete_ns",
+            "tombstone",
             replaced_ns.alias("replaced_ns"),
             after("min_lag_ns").alias("cleanable_ns"),
             (is_ok & (F.count_if(is_ok).over(later) == 0)).alias("is_last"),
@@ -96,7 +109,7 @@ def updates(
             F.when(F.col("replaced_ns").isNotNull(), F.greatest("replaced_ns", "cleanable_ns")),
         )
         .drop("replaced_ns", "cleanable_ns")
-    )  # fmt: skip
+    )
 
 
 def _copies(history: History, topics: DataFrame) -> DataFrame:

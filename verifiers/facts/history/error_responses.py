@@ -55,8 +55,11 @@ FAMILIES: tuple[ErrorFamily, ...] = (
     ErrorFamily(
         name="record",
         errors=(
-            "INVALID_RECORD", "INVALID_REQUEST", "INVALID_REQUIRED_ACKS",
-            "UNSUPPORTED_FOR_MESSAGE_FORMAT", "INVALID_PARTITIONS",
+            "INVALID_RECORD",
+            "INVALID_REQUEST",
+            "INVALID_REQUIRED_ACKS",
+            "UNSUPPORTED_FOR_MESSAGE_FORMAT",
+            "INVALID_PARTITIONS",
         ),
         source="KIP-467, error code 87; Kafka protocol, error codes 21, 37, 42 and 43",
     ),
@@ -69,8 +72,11 @@ FAMILIES: tuple[ErrorFamily, ...] = (
     ErrorFamily(
         name="topic",
         errors=(
-            "UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "INCONSISTENT_TOPIC_ID",
-            "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION",
+            "UNKNOWN_TOPIC_OR_PART",
+            "UNKNOWN_TOPIC_ID",
+            "INCONSISTENT_TOPIC_ID",
+            "_UNKNOWN_TOPIC",
+            "_UNKNOWN_PARTITION",
         ),
         explained_by=(ANY_FAULT, "moves_partitions"),
         source="Kafka protocol, error codes 3, 100 and 103",
@@ -84,16 +90,25 @@ FAMILIES: tuple[ErrorFamily, ...] = (
     ErrorFamily(
         name="settings",
         errors=(
-            "MSG_SIZE_TOO_LARGE", "RECORD_LIST_TOO_LARGE", "POLICY_VIOLATION",
-            "UNSUPPORTED_VERSION", "UNSUPPORTED_COMPRESSION_TYPE", "TOPIC_EXCEPTION",
-            "TOPIC_AUTHORIZATION_FAILED", "GROUP_AUTHORIZATION_FAILED",
-            "CLUSTER_AUTHORIZATION_FAILED", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
-            "SASL_AUTHENTICATION_FAILED", "ILLEGAL_SASL_STATE", "UNSUPPORTED_SASL_MECHANISM",
-            "SECURITY_DISABLED", "_AUTHENTICATION",
+            "MSG_SIZE_TOO_LARGE",
+            "RECORD_LIST_TOO_LARGE",
+            "POLICY_VIOLATION",
+            "UNSUPPORTED_VERSION",
+            "UNSUPPORTED_COMPRESSION_TYPE",
+            "TOPIC_EXCEPTION",
+            "TOPIC_AUTHORIZATION_FAILED",
+            "GROUP_AUTHORIZATION_FAILED",
+            "CLUSTER_AUTHORIZATION_FAILED",
+            "TRANSACTIONAL_ID_AUTHORIZATION_FAILED",
+            "SASL_AUTHENTICATION_FAILED",
+            "ILLEGAL_SASL_STATE",
+            "UNSUPPORTED_SASL_MECHANISM",
+            "SECURITY_DISABLED",
+            "_AUTHENTICATION",
         ),
         source="Kafka protocol, error codes; message.max.bytes, message.timestamp.*, ACLs",
     ),
-)  # fmt: skip
+)
 
 
 def answers(sends: DataFrame, txns: DataFrame, events: DataFrame) -> DataFrame:
@@ -110,10 +125,19 @@ def answers(sends: DataFrame, txns: DataFrame, events: DataFrame) -> DataFrame:
         "process", "error", F.lit("txn").alias("to"), ended
     )
     is_response = (F.col("f") == "error") & ~F.col("is_interrupted_login")
-    of_events = decoded(events, "error", "is_interrupted_login").where(is_response).select(
-        "process", "error", F.lit("event").alias("to"),
-        "topic", "partition", "time_ns", F.col("detail").alias("words"),
-    )  # fmt: skip
+    of_events = (
+        decoded(events, "error", "is_interrupted_login")
+        .where(is_response)
+        .select(
+            "process",
+            "error",
+            F.lit("event").alias("to"),
+            "topic",
+            "partition",
+            "time_ns",
+            F.col("detail").alias("words"),
+        )
+    )
     errors = of_sends.unionByName(of_txns, allowMissingColumns=True)
     errors = errors.unionByName(of_events, allowMissingColumns=True)
     families = [F.when(F.col("error").isin(*each.errors), each.name) for each in FAMILIES]

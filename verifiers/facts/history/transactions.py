@@ -54,10 +54,21 @@ def aborted_reads(polls: DataFrame, sends: DataFrame, uncommitted: AbstractSet[i
         "topic", "value", F.col("process").alias("sent_by"), "txn", "complete_ns"
     )
     uncommitted_reads = polls.where(_is_read_by(uncommitted) if uncommitted else F.lit(False))
-    return uncommitted_reads.drop("txn").join(aborted, _VALUE).select(
-        "topic", "partition", "offset", "value", "process", "time_ns", "sent_by", "txn",
-        "complete_ns",
-    )  # fmt: skip
+    return (
+        uncommitted_reads.drop("txn")
+        .join(aborted, _VALUE)
+        .select(
+            "topic",
+            "partition",
+            "offset",
+            "value",
+            "process",
+            "time_ns",
+            "sent_by",
+            "txn",
+            "complete_ns",
+        )
+    )
 
 
 def transactors(txns: DataFrame) -> DataFrame:
@@ -80,9 +91,16 @@ def parts(history: History, values: DataFrame) -> DataFrame:
     # The literal lets Spark skip the scan if the run has no transactions.
     inside = F.lit(history.transactional) & F.col("txn").isNotNull()
     sends = history.sends.where(inside & F.col("type").isin("ok", "info")).select(
-        "process", "txn", "topic", "partition", "offset", "value", "type", "invoke_ns",
+        "process",
+        "txn",
+        "topic",
+        "partition",
+        "offset",
+        "value",
+        "type",
+        "invoke_ns",
         "complete_ns",
-    )  # fmt: skip
+    )
     suspicious = values.where(
         ((F.col("type") == "ok") & (F.col("finals") == 0))
         | ((F.col("type") == "info") & (F.col("finals") > 0))

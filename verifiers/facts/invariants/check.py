@@ -44,9 +44,12 @@ def check_invariants(events: RunEvents) -> Findings:
         history = with_append_times(history, [c.late_offset for c in changes.get(tp, ())], metadata)
         _check_offsets(history, evidence.truncations[name], run.info.kafka, findings)
         membership.check_changes(
-            history, [change.fenced for change in changes.get(tp, ())], findings,
-            since_ns=run.origin_ns, may_be_unclean=_may_be_unclean(tp[0], events),
-        )  # fmt: skip
+            history,
+            [change.fenced for change in changes.get(tp, ())],
+            findings,
+            since_ns=run.origin_ns,
+            may_be_unclean=_may_be_unclean(tp[0], events),
+        )
         removals.check_cleaner(history, evidence.cleanings[name], findings)
         removals.check_deletions(history, deletions.get(tp, ()), stayed_alive, findings)
         shifted_ns = _first_shift_ns(events, history)

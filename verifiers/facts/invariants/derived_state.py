@@ -45,8 +45,13 @@ def check_derived(
                     ]
                     findings.add(
                         Violation(
-                            invariant=Invariant.DERIVED_STATE, kind=kind, tp=history.tp,
-                            broker=other.broker, epoch=other.epoch, time_ns=other.time_ns,
-                            offset=other.end, steps=steps,
+                            invariant=Invariant.DERIVED_STATE,
+                            kind=kind,
+                            tp=history.tp,
+                            broker=other.broker,
+                            epoch=other.epoch,
+                            time_ns=other.time_ns,
+                            offset=other.end,
+                            steps=steps,
                         )
-                    )  # fmt: skip
+                    )

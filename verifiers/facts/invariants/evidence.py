@@ -131,10 +131,16 @@ class Evidence:
                 elif votes:
                     self.votes.append(
                         Vote(
-                            broker=node, after_ns=event.after_ns, by_ns=event.by_ns, offset=offset,
-                            epoch=int(votes[1]), candidate=int(votes[2]), last_epoch=int(votes[3]),
-                            is_pre_vote=bool(votes[5]), started_ns=started_ns,
+                            broker=node,
+                            after_ns=event.after_ns,
+                            by_ns=event.by_ns,
+                            offset=offset,
+                            epoch=int(votes[1]),
+                            candidate=int(votes[2]),
+                            last_epoch=int(votes[3]),
+                            is_pre_vote=bool(votes[5]),
+                            started_ns=started_ns,
                         )
-                    )  # fmt: skip
+                    )
                 else:
                     started_ns = event.by_ns

@@ -33,10 +33,15 @@ def check_changes(
             steps = (change_step(before), change_step(after), *history.snapshot(after.from_ns))
             findings.add(
                 Violation(
-                    invariant=Invariant.MEMBERSHIP, kind=kind, tp=history.tp, broker=broker,
-                    epoch=after.leader_epoch, time_ns=after.from_ns, steps=steps,
+                    invariant=Invariant.MEMBERSHIP,
+                    kind=kind,
+                    tp=history.tp,
+                    broker=broker,
+                    epoch=after.leader_epoch,
+                    time_ns=after.from_ns,
+                    steps=steps,
                 )
-            )  # fmt: skip
+            )
 
 
 def _wrong_members(

@@ -38,16 +38,23 @@ def check_members(history: PartitionHistory, findings: Findings) -> None:
                 if reading.end < commit.watermark:
                     invariant, kind = _classify(history, before, state, reading)
                     steps = (
-                        *map(change_step, filter(None, (before, state))), reading_step(commit),
-                        reading_step(reading, time_ns), *history.snapshot(time_ns, commit, reading),
-                    )  # fmt: skip
+                        *map(change_step, filter(None, (before, state))),
+                        reading_step(commit),
+                        reading_step(reading, time_ns),
+                        *history.snapshot(time_ns, commit, reading),
+                    )
                     findings.add(
                         Violation(
-                            invariant=invariant, kind=kind, tp=history.tp, broker=broker,
-                            epoch=state.leader_epoch, time_ns=time_ns, offset=reading.end,
+                            invariant=invariant,
+                            kind=kind,
+                            tp=history.tp,
+                            broker=broker,
+                            epoch=state.leader_epoch,
+                            time_ns=time_ns,
+                            offset=reading.end,
                             steps=steps,
                         )
-                    )  # fmt: skip
+                    )
                     break
 
 
@@ -92,15 +99,20 @@ def check_min_isr(history: PartitionHistory, findings: Findings) -> None:
             if second.watermark > first.watermark:
                 findings.add(
                     Violation(
-                        invariant=Invariant.WATERMARK, kind="below-min-isr", tp=history.tp,
-                        broker=first.broker, epoch=first.epoch, time_ns=second.first_ns,
+                        invariant=Invariant.WATERMARK,
+                        kind="below-min-isr",
+                        tp=history.tp,
+                        broker=first.broker,
+                        epoch=first.epoch,
+                        time_ns=second.first_ns,
                         offset=first.watermark,
                         steps=(
-                            reading_step(first, first.last_ns), reading_step(second),
+                            reading_step(first, first.last_ns),
+                            reading_step(second),
                             *history.snapshot(second.first_ns, first),
                         ),
                     )
-                )  # fmt: skip
+                )
 
 
 def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: Findings) -> None:
@@ -129,13 +141,22 @@ def check_truncations(history: PartitionHistory, cuts: list[Logged], findings: F
         had = min(reading.end, as_member.watermark if as_member else 0)
         if max(cut.offset, reading.start) < had:
             steps = (
-                change_step(member), change_step(latest), reading_step(commit),
-                reading_step(reading), cut.step(f"truncates its log to {cut.offset:,}"),
+                change_step(member),
+                change_step(latest),
+                reading_step(commit),
+                reading_step(reading),
+                cut.step(f"truncates its log to {cut.offset:,}"),
                 *history.snapshot(cut.after_ns, commit, reading),
-            )  # fmt: skip
+            )
             findings.add(
                 Violation(
-                    invariant=Invariant.TRUNCATION, kind="truncated", tp=history.tp, broker=broker,
-                    epoch=epoch, time_ns=cut.by_ns, offset=cut.offset, steps=steps,
+                    invariant=Invariant.TRUNCATION,
+                    kind="truncated",
+                    tp=history.tp,
+                    broker=broker,
+                    epoch=epoch,
+                    time_ns=cut.by_ns,
+                    offset=cut.offset,
+                    steps=steps,
                 )
-            )  # fmt: skip
+            )

@@ -93,6 +93,12 @@ def _violation(
     kind: str, log: PartitionHistory, event: Logged, epoch: int, *steps: Step
 ) -> Violation:
     return Violation(
-        invariant=Invariant.QUORUM, kind=kind, tp=log.tp, broker=event.broker, epoch=epoch,
-        time_ns=event.by_ns, offset=event.offset, steps=(*log.snapshot(event.by_ns), *steps),
-    )  # fmt: skip
+        invariant=Invariant.QUORUM,
+        kind=kind,
+        tp=log.tp,
+        broker=event.broker,
+        epoch=epoch,
+        time_ns=event.by_ns,
+        offset=event.offset,
+        steps=(*log.snapshot(event.by_ns), *steps),
+    )

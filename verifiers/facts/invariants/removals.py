@@ -34,14 +34,21 @@ def check_cleaner(history: PartitionHistory, passes: Sequence[Logged], findings:
             later = around[-1]
             steps = (
                 each.step(f"compacts its log up to offset {each.offset:,}"),
-                reading_step(later, later.last_ns), *history.snapshot(each.by_ns, later),
-            )  # fmt: skip
+                reading_step(later, later.last_ns),
+                *history.snapshot(each.by_ns, later),
+            )
             findings.add(
                 Violation(
-                    invariant=Invariant.REMOVAL, kind="cleaner", tp=history.tp, broker=each.broker,
-                    epoch=later.epoch, time_ns=each.by_ns, offset=later.watermark, steps=steps,
+                    invariant=Invariant.REMOVAL,
+                    kind="cleaner",
+                    tp=history.tp,
+                    broker=each.broker,
+                    epoch=later.epoch,
+                    time_ns=each.by_ns,
+                    offset=later.watermark,
+                    steps=steps,
                 )
-            )  # fmt: skip
+            )
 
 
 def check_deletions(
@@ -77,11 +84,16 @@ def check_deletions(
                 )
                 findings.add(
                     Violation(
-                        invariant=Invariant.REMOVAL, kind="delete-records", tp=history.tp,
-                        broker=broker, epoch=reading.epoch, time_ns=time_ns, offset=reading.start,
+                        invariant=Invariant.REMOVAL,
+                        kind="delete-records",
+                        tp=history.tp,
+                        broker=broker,
+                        epoch=reading.epoch,
+                        time_ns=time_ns,
+                        offset=reading.start,
                         steps=steps,
                     )
-                )  # fmt: skip
+                )
 
 
 def _is_later(reading: ReplicaState, time_ns: int) -> bool:

@@ -41,9 +41,15 @@ EPOCH_SCHEMA = struct(
 """One row per leader-epoch checkpoint entry, for offsets [since, until) from `log_start` on."""
 
 UNMARKED_SCHEMA = struct(
-    topic=TEXT, partition=INT, broker=INT, producer_id=LONG, producer_epoch=INT, offset=LONG,
-    last_offset=LONG, batches=LONG,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    broker=INT,
+    producer_id=LONG,
+    producer_epoch=INT,
+    offset=LONG,
+    last_offset=LONG,
+    batches=LONG,
+)
 """One row per producer and partition whose leader has transactional batches without a marker."""
 
 _REPLICA = ("broker", "topic", "partition")

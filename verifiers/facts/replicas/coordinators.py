@@ -22,9 +22,15 @@ _HEAD = Struct(">hqhib")
 _SHORT, _INT, _TIMES = Struct(">h"), Struct(">i"), Struct(">qq")
 _FLEXIBLE = 1
 STATES = (
-    "Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead",
+    "Empty",
+    "Ongoing",
+    "PrepareCommit",
+    "PrepareAbort",
+    "CompleteCommit",
+    "CompleteAbort",
+    "Dead",
     "PrepareEpochFence",
-)  # fmt: skip
+)
 """Indexed by the state's number in the log."""
 
 

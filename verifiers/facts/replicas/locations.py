@@ -18,9 +18,19 @@ from verifiers.spark.columns import INT, LONG, TEXT, struct
 _BLOCK_BITS = 8
 
 LOCATION_SCHEMA = struct(
-    topic=TEXT, partition=INT, value=LONG, held_by=TEXT, lacking=TEXT, cut_by=TEXT, cut_to=TEXT,
-    cut_at_utc=TEXT, cut_epoch=TEXT, replaced_on=TEXT, marker=TEXT, marker_at=LONG,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    value=LONG,
+    held_by=TEXT,
+    lacking=TEXT,
+    cut_by=TEXT,
+    cut_to=TEXT,
+    cut_at_utc=TEXT,
+    cut_epoch=TEXT,
+    replaced_on=TEXT,
+    marker=TEXT,
+    marker_at=LONG,
+)
 """One row per lost record whose offset is known.
 
 - held_by, lacking: the replicas that have and lack the record.
@@ -34,9 +44,16 @@ LOCATION_SCHEMA = struct(
 
 _RECORDS_SCHEMA = ArrayType(struct(offset=LONG, value=LONG))
 _RANGE_SCHEMA = struct(
-    topic=TEXT, partition=INT, since=LONG, until=LONG, cut_by=TEXT, cut_to=TEXT, cut_at_utc=TEXT,
-    cut_epoch=TEXT, replicas=TEXT,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    since=LONG,
+    until=LONG,
+    cut_by=TEXT,
+    cut_to=TEXT,
+    cut_at_utc=TEXT,
+    cut_epoch=TEXT,
+    replicas=TEXT,
+)
 
 
 def locate(
@@ -56,11 +73,21 @@ def locate(
         "topic", "partition", "offset", "value", F.shiftright("offset", _BLOCK_BITS).alias("block")
     )
     near = batches.where(F.col("problem").isNull()).select(
-        "topic", "partition", "broker", "segment", "position", "size", "base_offset",
-        "last_offset", "producer_id", F.explode(F.sequence(
-            F.shiftright("base_offset", _BLOCK_BITS), F.shiftright("last_offset", _BLOCK_BITS)
-        )).alias("block"),
-    )  # fmt: skip
+        "topic",
+        "partition",
+        "broker",
+        "segment",
+        "position",
+        "size",
+        "base_offset",
+        "last_offset",
+        "producer_id",
+        F.explode(
+            F.sequence(
+                F.shiftright("base_offset", _BLOCK_BITS), F.shiftright("last_offset", _BLOCK_BITS)
+            )
+        ).alias("block"),
+    )
     candidate_batches = near.join(
         wanted.select("topic", "partition", "block").distinct(),
         ["topic", "partition", "block"],
@@ -71,10 +98,14 @@ def locate(
         .distinct()
         .withColumn("record", F.explode(read("segment", "position", "size")))
         .select(
-            "topic", "partition", "record.offset", F.col("record.value").alias("found"),
-            F.col("broker").cast("string"), "producer_id",
+            "topic",
+            "partition",
+            "record.offset",
+            F.col("record.value").alias("found"),
+            F.col("broker").cast("string"),
+            "producer_id",
         )
-    )  # fmt: skip
+    )
     is_lost_record = F.col("found").eqNullSafe(F.col("value"))
     placed = (
         wanted.join(found, ["topic", "partition", "offset"], "left")
@@ -111,10 +142,13 @@ def _with_markers(located: DataFrame, batches: DataFrame) -> DataFrame:
         .groupBy("topic", "partition", "value")
         .agg(F.min("end").alias("end"))
         .select(
-            "topic", "partition", "value", F.col("end.marker").alias("marker"),
+            "topic",
+            "partition",
+            "value",
+            F.col("end.marker").alias("marker"),
             F.col("end.at").alias("marker_at"),
         )
-    )  # fmt: skip
+    )
     return located.join(first, ["topic", "partition", "value"], "left")
 
 
@@ -134,14 +168,16 @@ def _offset_ranges(copied: CopiedReplicas) -> list[tuple[object, ...]]:
             epoch = [number for number, first in epochs if first <= since]
             rows.append(
                 (
-                    *tp, since, until,
+                    *tp,
+                    since,
+                    until,
                     ",".join(cut.who for cut in near) or None,
                     ",".join(str(cut.to) for cut in near) or None,
                     ",".join(cut.at_utc for cut in near) or None,
                     str(epoch[-1]) if epoch else None,
                     all_brokers,
                 )
-            )  # fmt: skip
+            )
     return rows
 
 

@@ -12,9 +12,17 @@ from verifiers.spark.arrow import frame_of
 from verifiers.spark.columns import BOOL, INT, LONG, TEXT, struct
 
 CORRUPTION_SCHEMA = struct(
-    broker=INT, topic=TEXT, partition=INT, segment=TEXT, position=LONG, size=LONG, offset=LONG,
-    last_offset=LONG, in_sync=BOOL, problem=TEXT,
-)  # fmt: skip
+    broker=INT,
+    topic=TEXT,
+    partition=INT,
+    segment=TEXT,
+    position=LONG,
+    size=LONG,
+    offset=LONG,
+    last_offset=LONG,
+    in_sync=BOOL,
+    problem=TEXT,
+)
 """One row per corrupt batch below the high watermark.
 
 `problem` is "checksum", or the reason why `size` bytes from `position` cannot be parsed, in which

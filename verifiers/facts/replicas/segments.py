@@ -50,11 +50,21 @@ _CHUNK_BATCHES = 1 << 15
 
 _V2 = np.dtype(
     [
-        ("base", ">i8"), ("size", ">i4"), ("epoch", ">i4"), ("magic", "u1"), ("crc", ">u4"),
-        ("attributes", ">i2"), ("delta", ">i4"), ("begin", ">i8"), ("timestamp", ">i8"),
-        ("producer", ">i8"), ("producer_epoch", ">i2"), ("sequence", ">i4"), ("records", ">i4"),
+        ("base", ">i8"),
+        ("size", ">i4"),
+        ("epoch", ">i4"),
+        ("magic", "u1"),
+        ("crc", ">u4"),
+        ("attributes", ">i2"),
+        ("delta", ">i4"),
+        ("begin", ">i8"),
+        ("timestamp", ">i8"),
+        ("producer", ">i8"),
+        ("producer_epoch", ">i2"),
+        ("sequence", ">i4"),
+        ("records", ">i4"),
     ]
-)  # fmt: skip
+)
 _OLD = np.dtype(
     {
         "names": ["offset", "crc", "magic", "attributes", "timestamp"],

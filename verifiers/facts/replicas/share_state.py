@@ -44,6 +44,10 @@ def start_offset_writes(cluster: Path) -> Iterator[StartOffsetWrite]:
             *_, leader_epoch, start_offset = _VALUE_HEADS[record_type].unpack_from(record.value)
             if start_offset != _UNCHANGED:
                 yield StartOffsetWrite(
-                    group=group, topic_id=topic_id, partition=partition, leader_epoch=leader_epoch,
-                    start_offset=start_offset, at_ms=record.timestamp_ms,
-                )  # fmt: skip
+                    group=group,
+                    topic_id=topic_id,
+                    partition=partition,
+                    leader_epoch=leader_epoch,
+                    start_offset=start_offset,
+                    at_ms=record.timestamp_ms,
+                )

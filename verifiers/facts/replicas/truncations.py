@@ -138,11 +138,15 @@ def truncations_by_faults(faults: Iterable[RecordedFault]) -> list[Truncation]:
                 topic, _, partition = name.rpartition("-")
                 truncations.append(
                     Truncation(
-                        broker=int(broker), topic=topic, partition=int(partition),
-                        to=int(log["end_after"]), end=log.get("end_before"),
-                        at_ns=hit_ns.get(int(broker), fault.injected_ns), cause=fault.name,
+                        broker=int(broker),
+                        topic=topic,
+                        partition=int(partition),
+                        to=int(log["end_after"]),
+                        end=log.get("end_before"),
+                        at_ns=hit_ns.get(int(broker), fault.injected_ns),
+                        cause=fault.name,
                     )
-                )  # fmt: skip
+                )
     return truncations
 
 
@@ -170,10 +174,14 @@ def read_truncations(path: Path, broker: int) -> list[Truncation]:
                 if tail and tail.stop == int(reset["asked"]) < offset:
                     truncations.append(
                         Truncation(
-                            broker=broker, topic=topic, partition=partition, to=tail.start,
-                            at_ms=logged_ms(line, utc_offset_ms), is_emptied=True,
+                            broker=broker,
+                            topic=topic,
+                            partition=partition,
+                            to=tail.start,
+                            at_ms=logged_ms(line, utc_offset_ms),
+                            is_emptied=True,
                         )
-                    )  # fmt: skip
+                    )
                 elif kept.get((topic, partition)) != int(reset["asked"]):
                     _mark_as_reset(truncations, target)
             elif (truncation := _parse_truncation(line, broker, utc_offset_ms)) is not None:

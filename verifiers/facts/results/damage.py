@@ -58,12 +58,14 @@ def check_outputs(queries: ResultQueries, control: AppCompared) -> list[OutputCh
                 noticed[copy] = _notices_other_loss(queries, control, copy.output)
     return [
         OutputCheck(
-            output=name, records=control.tables[name].rows, is_read=name in read,
+            output=name,
+            records=control.tables[name].rows,
+            is_read=name in read,
             noticed=[c.damage for c in copies if c.output == name and noticed[c]],
             unnoticed=[c.damage for c in copies if c.output == name and not noticed[c]],
         )
         for name in queries.spec.outputs
-    ]  # fmt: skip
+    ]
 
 
 def _notices_other_loss(queries: ResultQueries, control: AppCompared, output: str) -> bool:

@@ -18,9 +18,14 @@ from verifiers.spark.session import is_short
 
 _NUMBERS = T.ArrayType(struct(expected=DOUBLE, delta=DOUBLE, slack=DOUBLE))
 DIFFERENCE_SCHEMA = struct(
-    row=TEXT, kind=TEXT, expected=TEXT, actual=TEXT, difference=TEXT, signature=TEXT,
+    row=TEXT,
+    kind=TEXT,
+    expected=TEXT,
+    actual=TEXT,
+    difference=TEXT,
+    signature=TEXT,
     numbers=_NUMBERS,
-)  # fmt: skip
+)
 """A wrong sum keeps its `signature` while further inputs are added correctly.
 
 `numbers` has the numeric values of a row that is in both results. Rounding alone can change a
@@ -132,13 +137,15 @@ def _counted(
         kind = _common(*types)
         own = tolerances.get(both[0].name.lower())
         pair = _Pair(
-            name=both[0].name, field=f"c{number}", type=kind,
+            name=both[0].name,
+            field=f"c{number}",
+            type=kind,
             is_value=number in aggregated or kind == "double" or own is not None,
             tolerance=own or (tolerances.get("") if kind == "double" else None),
             is_nested=all(isinstance(each, _NESTED) for each in types),
             may_fail=kind != "string" and any(isinstance(each, T.StringType) for each in types),
             error=_error(types, summands) if kind == "double" else Tolerance(),
-        )  # fmt: skip
+        )
         pairs.append(pair)
     numbers = [pair.name.lower() for pair in pairs if pair.is_number]
     for name in sorted(tolerances.keys() - {"", *numbers}):
@@ -376,13 +383,19 @@ def _described(rows: DataFrame, pairs: Sequence[_Pair]) -> DataFrame:
     difference = F.when(is_paired & ~is_same, deltas).otherwise(by_count)
     expected, actual = side(x, e), side(F.coalesce(y, x), a)
     return rows.select(
-        _text(F.col("k"), keys).alias("row"), kind.alias("kind"), expected.alias("expected"),
-        actual.alias("actual"), difference.alias("difference"),
-        F.when(kind == ROUNDING, kind).when(difference == "", actual).otherwise(difference)
+        _text(F.col("k"), keys).alias("row"),
+        kind.alias("kind"),
+        expected.alias("expected"),
+        actual.alias("actual"),
+        difference.alias("difference"),
+        F.when(kind == ROUNDING, kind)
+        .when(difference == "", actual)
+        .otherwise(difference)
         .alias("signature"),
         F.when(is_paired & ~is_same, F.array(*map(number, numbers)).cast(_NUMBERS))
-        .otherwise(F.array()).alias("numbers"),
-    ).where("kind IS NOT NULL")  # fmt: skip
+        .otherwise(F.array())
+        .alias("numbers"),
+    ).where("kind IS NOT NULL")
 
 
 def _text(entry: Column, pairs: Sequence[_Pair]) -> Column:

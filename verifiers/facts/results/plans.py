@@ -17,20 +17,39 @@ _CLAUSES = {
     "Sample": "TABLESAMPLE",
 }
 _WITHOUT_NAMES = (
-    "UnresolvedStar", "NaturalJoin", "UnresolvedSubqueryColumnAliases", "Pivot", "Unpivot",
-)  # fmt: skip
+    "UnresolvedStar",
+    "NaturalJoin",
+    "UnresolvedSubqueryColumnAliases",
+    "Pivot",
+    "Unpivot",
+)
 """These read columns that the query does not name."""
 _CLOCK_LITERAL = re.compile(r"""(?i)\b(date|timestamp\w*)\s*['"](now|today|tomorrow|yesterday)""")
 _STATEMENT = re.compile(r"(?is)(?>\s|--[^\n]*)*(INSERT|CREATE|MERGE|UPSERT)\b.*\bSELECT\b")
 _OF_OTHER_DIALECTS = {
-    "latest_by_offset": "max_by(x, _offset)", "earliest_by_offset": "min_by(x, _offset)",
-    "split_index": "split_part, which counts from 1", "on": "max_by with GROUP BY for DISTINCT ON",
-    "json_value": "get_json_object", "extractjsonfield": "get_json_object",
-}  # fmt: skip
+    "latest_by_offset": "max_by(x, _offset)",
+    "earliest_by_offset": "min_by(x, _offset)",
+    "split_index": "split_part, which counts from 1",
+    "on": "max_by with GROUP BY for DISTINCT ON",
+    "json_value": "get_json_object",
+    "extractjsonfield": "get_json_object",
+}
 _ORDERED = (
-    "first", "first_value", "last", "last_value", "any_value", "collect_list", "collect_set",
-    "array_agg", "listagg", "string_agg", "First", "Last", "AnyValue", "GlobalLimit",
-)  # fmt: skip
+    "first",
+    "first_value",
+    "last",
+    "last_value",
+    "any_value",
+    "collect_list",
+    "collect_set",
+    "array_agg",
+    "listagg",
+    "string_agg",
+    "First",
+    "Last",
+    "AnyValue",
+    "GlobalLimit",
+)
 """Functions, and nodes that the parser itself creates."""
 
 

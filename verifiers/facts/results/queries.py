@@ -393,8 +393,11 @@ def first_rows(rows: DataFrame) -> list[DifferentRow]:
     first = rows.orderBy(F.length("row"), "row", "signature").limit(_SHOWN_ROWS).collect()
     return [
         DifferentRow(
-            row=each["row"], kind=each["kind"], expected=each["expected"], actual=each["actual"],
+            row=each["row"],
+            kind=each["kind"],
+            expected=each["expected"],
+            actual=each["actual"],
             difference=each["difference"],
         )
         for each in first
-    ]  # fmt: skip
+    ]

@@ -27,9 +27,13 @@ KEY_COLUMNS = [f"{p}{name}" for name in ("key", "window_start", "window_end") fo
 """Those that derive from the key."""
 
 _TYPES: Mapping[str, T.DataType] = {
-    "boolean": T.BooleanType(), "long": T.LongType(), "double": T.DoubleType(),
-    "binary": T.BinaryType(), "timestamp": T.TimestampType(), "date": T.DateType(),
-}  # fmt: skip
+    "boolean": T.BooleanType(),
+    "long": T.LongType(),
+    "double": T.DoubleType(),
+    "binary": T.BinaryType(),
+    "timestamp": T.TimestampType(),
+    "date": T.DateType(),
+}
 _MOST_SELECTIONS = 256
 _SELECTIONS: dict[str, list[list[Column]]] = {}
 """Those of `decoded`, which take dozens of calls to the JVM."""

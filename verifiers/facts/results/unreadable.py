@@ -81,12 +81,20 @@ def unreadable_records(
         return None
     shown_key = F.concat(F.lit("key "), _shown(key), F.lit(": "))
     record = F.concat_ws("", shown_key, _shown(value))
-    return rows().where(reduce(or_, conditions)).select(
-        F.lit(f"a record of {table_name(name)}").alias("row"), F.lit(UNREADABLE).alias("kind"),
-        F.lit("the format and the types of the other records").alias("expected"),
-        record.alias("actual"), F.lit("").alias("difference"), record.alias("signature"),
-        F.array().cast(DIFFERENCE_SCHEMA["numbers"].dataType).alias("numbers"),
-    ).distinct()  # fmt: skip
+    return (
+        rows()
+        .where(reduce(or_, conditions))
+        .select(
+            F.lit(f"a record of {table_name(name)}").alias("row"),
+            F.lit(UNREADABLE).alias("kind"),
+            F.lit("the format and the types of the other records").alias("expected"),
+            record.alias("actual"),
+            F.lit("").alias("difference"),
+            record.alias("signature"),
+            F.array().cast(DIFFERENCE_SCHEMA["numbers"].dataType).alias("numbers"),
+        )
+        .distinct()
+    )
 
 
 def _is_object(text: Column, fields: Mapping[str, Any]) -> Column:

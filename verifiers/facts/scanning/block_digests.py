@@ -71,8 +71,11 @@ _Fold = tuple[np.ufunc, Callable[[str], Column]]
 _UNION: _Fold = (np.bitwise_or, F.bit_or)
 _SUM: _Fold = (np.add, F.sum)
 _BLOCK_FOLDS: Mapping[str, _Fold] = {
-    "bits": _UNION, "records": _SUM, "legible": _SUM, "digest": (np.bitwise_xor, F.bit_xor),
-}  # fmt: skip
+    "bits": _UNION,
+    "records": _SUM,
+    "legible": _SUM,
+    "digest": (np.bitwise_xor, F.bit_xor),
+}
 _VALUE_BLOCK_FOLDS: Mapping[str, _Fold] = {"sends": _SUM, "values": _UNION, "without_offset": _SUM}
 _MAX_ROWS = 1_000_000
 """A worker merges its buffered rows when it has this many."""
@@ -254,8 +257,9 @@ def _batch(schema: StructType, columns: Mapping[str, pa.Array | Numbers]) -> pa.
 
 def _hashes(offset: Numbers, value: Numbers) -> Hashes:
     """Return a 64-bit hash of each pair: the MurmurHash3 finaliser, applied twice."""
-    return _mixed(_mixed(offset.view(np.uint64) + np.uint64(0x9E3779B97F4A7C15))
-                  + value.view(np.uint64))  # fmt: skip
+    return _mixed(
+        _mixed(offset.view(np.uint64) + np.uint64(0x9E3779B97F4A7C15)) + value.view(np.uint64)
+    )
 
 
 def _mixed(bits: Hashes) -> Hashes:

@@ -49,12 +49,10 @@ def by_topic(frame: DataFrame, *columns: str) -> dict[str, list[Numbers]]:
     """Collect integer columns of a small DataFrame, by topic."""
     table = frame.select("topic", *columns).toArrow()
     return {
-        topic: [
-            rows.column(name).to_numpy().astype(np.int64, copy=False) for name in columns
-        ]
+        topic: [rows.column(name).to_numpy().astype(np.int64, copy=False) for name in columns]
         for topic in pc.unique(table.column("topic")).to_pylist()
         for rows in (table.filter(pc.equal(table.column("topic"), topic)),)
-    }  # fmt: skip
+    }
 
 
 def values_of(history: History, wanted: RowSelection) -> dict[str, Numbers]:

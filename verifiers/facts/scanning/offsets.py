@@ -10,9 +10,17 @@ from verifiers.spark.columns import INT, LONG, TEXT, struct
 _BLOCK = ["topic", "partition", "block"]
 
 SLOTS_SCHEMA = struct(
-    topic=TEXT, partition=INT, offset=LONG, low=LONG, high=LONG, read_low=LONG, read_high=LONG,
-    time_ns=LONG, first_ns=LONG, last=LONG,
-)  # fmt: skip
+    topic=TEXT,
+    partition=INT,
+    offset=LONG,
+    low=LONG,
+    high=LONG,
+    read_low=LONG,
+    read_high=LONG,
+    time_ns=LONG,
+    first_ns=LONG,
+    last=LONG,
+)
 
 
 def log(history: History, scanned: DataFrame | None = None) -> DataFrame:

@@ -230,11 +230,14 @@ def _gaps(member: JobRun, rows: Sequence[Row], until_ns: int) -> Iterator[list[P
         acked = sum(row["acked"] for row in time_ranges)
         yield [
             PartitionGap(
-                topic=member.own(topic), partition=partition, acked=acked, gap_from_ns=since,
+                topic=member.own(topic),
+                partition=partition,
+                acked=acked,
+                gap_from_ns=since,
                 gap_to_ns=until,
             )
             for since, until in dict.fromkeys(gaps)
-        ]  # fmt: skip
+        ]
 
 
 def _count_sent(history: History, members: Sequence[JobRun], tasks: RunPlans) -> DataFrame:

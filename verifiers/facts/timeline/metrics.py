@@ -60,9 +60,12 @@ def _widest_lag(samples: Sequence[Sample]) -> ReplicaLag | None:
         return None
     records, line = max(lags, key=lambda lag: (lag[0], -lag[1].asked_ns))
     return ReplicaLag(
-        records=records, broker=line.broker, topic=line.topic, partition=line.partition,
+        records=records,
+        broker=line.broker,
+        topic=line.topic,
+        partition=line.partition,
         at_ns=line.asked_ns,
-    )  # fmt: skip
+    )
 
 
 def _of_fault(

@@ -23,7 +23,12 @@ def probes_behind(commits: Iterable[ProbedCommit]) -> Iterator[dict[str, Any]]:
                 continue
             del latest[place]
             yield {
-                "topic": due.topic, "partition": due.partition, "group": due.group,
-                "offset": due.offset, "committed_ns": due.time_ns, "asked_ns": commit.time_ns,
-                "time_ns": commit.fetched_ns, "fetched": None if offset < 0 else offset,
-            }  # fmt: skip
+                "topic": due.topic,
+                "partition": due.partition,
+                "group": due.group,
+                "offset": due.offset,
+                "committed_ns": due.time_ns,
+                "asked_ns": commit.time_ns,
+                "time_ns": commit.fetched_ns,
+                "fetched": None if offset < 0 else offset,
+            }

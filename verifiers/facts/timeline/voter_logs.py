@@ -50,10 +50,13 @@ def _rows_of(voter: VoterState, run: Path) -> Iterator[_Row]:
     elif voter.high_watermark is not None:
         for batch, _ in read_v2_batches(segments):
             yield {
-                "node": voter.node, "kind": None, "offset": batch["base_offset"],
-                "epoch": batch["leader_epoch"], "crc": batch["crc"],
+                "node": voter.node,
+                "kind": None,
+                "offset": batch["base_offset"],
+                "epoch": batch["leader_epoch"],
+                "crc": batch["crc"],
                 "high_watermark": voter.high_watermark,
-            }  # fmt: skip
+            }
 
 
 def _refusals(node: int, log: Path, clock: BrokerClock, *, since_ns: int) -> Iterator[_Row]:
@@ -72,6 +75,9 @@ def _refusals(node: int, log: Path, clock: BrokerClock, *, since_ns: int) -> Ite
             if span_ns and span_ns[1] >= since_ns and offsets not in seen:
                 seen.add(offsets)
                 yield {
-                    "node": node, "kind": "truncation", "offset": offsets[0],
-                    "high_watermark": offsets[1], "time_ns": span_ns[1],
-                }  # fmt: skip
+                    "node": node,
+                    "kind": "truncation",
+                    "offset": offsets[0],
+                    "high_watermark": offsets[1],
+                    "time_ns": span_ns[1],
+                }

@@ -47,9 +47,13 @@ def shortages(timeline: Timeline, min_isr: int) -> list[_Row]:
             ):
                 to_ns = _shortage_end_ns(states, number, min_isr)
                 shortage = {
-                    "topic": tp[0], "partition": tp[1], "from_ns": answered_ns, "to_ns": to_ns,
-                    "leader": leader, "isr": ",".join(map(str, state.isr)),
-                }  # fmt: skip
+                    "topic": tp[0],
+                    "partition": tp[1],
+                    "from_ns": answered_ns,
+                    "to_ns": to_ns,
+                    "leader": leader,
+                    "isr": ",".join(map(str, state.isr)),
+                }
                 first.setdefault((*tp, to_ns), shortage)
     return list(first.values())
 
@@ -104,11 +108,16 @@ def ceilings(timeline: Timeline, starts: EpochStarts) -> list[_Row]:
             if from_ns < to_ns:
                 rows.append(
                     {
-                        "topic": topic, "partition": partition, "from_ns": from_ns, "to_ns": to_ns,
-                        "high_watermark": lowest[0], "leader_epoch": epoch, "epoch_start": start,
+                        "topic": topic,
+                        "partition": partition,
+                        "from_ns": from_ns,
+                        "to_ns": to_ns,
+                        "high_watermark": lowest[0],
+                        "leader_epoch": epoch,
+                        "epoch_start": start,
                         "asked_ns": lowest[1],
                     }
-                )  # fmt: skip
+                )
     return rows
 
 

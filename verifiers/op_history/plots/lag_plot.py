@@ -88,9 +88,10 @@ def _panel(grouping: str, member: MemberLag, plane: Plane, lags: Lags) -> list[M
         x, y = plane.x.at_value(worst.to_ns), plane.y.at_value(worst.lag_ns)
         title = f"{stats}: op {worst.op}"
         parts.append(
-            Markup('<circle class="worst" cx="{}" cy="{}" r="{}"><title>{}</title></circle>')
-            .format(num(x), num(y), num(_MARK), title)
-        )  # fmt: skip
+            Markup(
+                '<circle class="worst" cx="{}" cy="{}" r="{}"><title>{}</title></circle>'
+            ).format(num(x), num(y), num(_MARK), title)
+        )
     return parts
 
 

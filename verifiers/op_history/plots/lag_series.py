@@ -102,9 +102,10 @@ def _downsample(found: DataFrame) -> DataFrame:
     thread = F.coalesce(F.col("process") % F.col("threads"), F.col("process")).cast("long")
     no_thread, no_key = F.lit(None).cast("long"), F.lit(None).cast("string")
     members = (
-        (THREAD, thread, no_key), (KEY, no_thread, F.col("key")),
+        (THREAD, thread, no_key),
+        (KEY, no_thread, F.col("key")),
         (THREAD_KEY, thread, F.col("key")),
-    )  # fmt: skip
+    )
     groupings = F.array(
         *(
             F.struct(F.lit(name).alias("grouping"), of_thread.alias("thread"), of_key.alias("of"))

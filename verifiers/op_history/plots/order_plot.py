@@ -93,10 +93,11 @@ def _legend() -> list[Markup]:
     parts: list[Markup] = []
     x = 12.0
     for kind, state, caption in (
-        ("send", "ok", "sent"), ("poll", "ok", "polled"),
+        ("send", "ok", "sent"),
+        ("poll", "ok", "polled"),
         ("send", "info", "by an op of unknown outcome"),
         ("send", "fail", "by an op that failed"),
-    ):  # fmt: skip
+    ):
         parts.append(_box(kind, f"cell {state}", (x, x + 26), 56, 15))
         parts.append(text("legend", x + 32, 68, caption))
         x += 32 + text_width(caption) + 22

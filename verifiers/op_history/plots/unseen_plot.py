@@ -27,10 +27,12 @@ def unseen_plot(series: Unseen, axis: Axis | None) -> str:
     parts = [
         text("heading", 12, 22, "Sent and not yet seen"),
         text(
-            "note", 12, 40,
+            "note",
+            12,
+            40,
             "acknowledged values that no successful op had polled yet, stacked by key",
         ),
-    ]  # fmt: skip
+    ]
     if axis is None:
         parts.append(text("empty", _WIDTH / 2, 90, "Nothing happened in this history."))
         return svg_document(_WIDTH, 120, "Sent and not yet seen: nothing happened", parts)

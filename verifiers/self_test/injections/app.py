@@ -42,9 +42,13 @@ class _Input:
 
     def violation(self, anomaly: str, kind: str | None = None) -> AnomalyRow:
         return AnomalyRow(
-            anomaly=anomaly, topic=self.topic, partition=self.partition, offset=self.offset,
-            value=self.value, kind=kind,
-        )  # fmt: skip
+            anomaly=anomaly,
+            topic=self.topic,
+            partition=self.partition,
+            offset=self.offset,
+            value=self.value,
+            kind=kind,
+        )
 
 
 @injection("app-missing", feature=APPLICATION)
@@ -129,9 +133,13 @@ def app_crash(copy: RunCopy) -> InjectedChange:
         raise NotInjectable("the program crashed in the unchanged run")
     time_ns = first_of(reversed(app.progress), "the program made no progress").time_ns
     crash = InstanceChange(
-        event="exited", time_ns=time_ns, instance=0, exit_code=139, is_expected=False,
+        event="exited",
+        time_ns=time_ns,
+        instance=0,
+        exit_code=139,
+        is_expected=False,
         crash="SIGSEGV",
-    )  # fmt: skip
+    )
     copy.edit_lines(APP_EVENTS, lambda events: [*events, crash])
     return injected("instance 0 crashed", AnomalyRow(anomaly="app-crash", topic=app.spec.input))
 
@@ -178,9 +186,14 @@ def the_control_failed(copy: RunCopy) -> InjectedChange:
 @injection(rule="app-cases-reached", feature=APPLICATION)
 def a_case_was_not_reached(copy: RunCopy) -> InjectedChange:
     missed = AppCase(
-        time_ns=0, name="frozen", what="", outcome="not reached", reason="it was missed", faults=(),
+        time_ns=0,
+        name="frozen",
+        what="",
+        outcome="not reached",
+        reason="it was missed",
+        faults=(),
         from_ns=0,
-    )  # fmt: skip
+    )
     copy.edit_lines(APP_EVENTS, lambda events: [missed, *events])
     return injected("a case of the checklist was tried and missed")
 

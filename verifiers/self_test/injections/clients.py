@@ -45,10 +45,12 @@ def client_crashed(copy: RunCopy) -> InjectedChange:
     return injected(
         f"client {process} crashed",
         AnomalyRow(
-            anomaly="client-gave-up", process=process, kind="crashed",
+            anomaly="client-gave-up",
+            process=process,
+            kind="crashed",
             detail={"exit_code": str(crash)},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("client-stuck")
@@ -57,9 +59,15 @@ def client_stuck(copy: RunCopy) -> InjectedChange:
     process, at_ns = _client(copy), copy.contents.after_ns
     topic = first_of(copy.contents.run.info.topic_names, "the run has no topic")
     stuck = StuckClient(
-        time_ns=at_ns, process=process, topic=topic, task="send", since_ns=at_ns - 10**9,
-        waited_s=1.0, limit_s=1.0, stacks=f"clients/process-{process}.stacks",
-    )  # fmt: skip
+        time_ns=at_ns,
+        process=process,
+        topic=topic,
+        task="send",
+        since_ns=at_ns - 10**9,
+        waited_s=1.0,
+        limit_s=1.0,
+        stacks=f"clients/process-{process}.stacks",
+    )
     copy.add_lines(STUCK_CLIENTS, [stuck])
     return injected(
         f"client {process} made no progress",

@@ -57,28 +57,37 @@ def _remove_from_isr(copy: RunCopy, *, kind: str, ends: tuple[int, int]) -> Inje
     from_ns = copy.contents.after_ns
     to_ns = from_ns + round(_LONG_S * 1e9)
     state = UnrecoveredPartition(
-        topic=topic, partition=partition, leader=leader, isr=(leader,),
+        topic=topic,
+        partition=partition,
+        leader=leader,
+        isr=(leader,),
         replicas=(leader, follower.broker),
-    )  # fmt: skip
+    )
     failed = replace(recovery, from_ns=from_ns, to_ns=to_ns, bound_s=_LONG_S, whole=False)
     copy.edit_run(recovery=replace(failed, partitions=(state,)))
     samples = [
         ReplicaSample(
-            asked_ns=at_ns, answered_ns=at_ns, topic=topic, partition=partition, broker=broker,
+            asked_ns=at_ns,
+            answered_ns=at_ns,
+            topic=topic,
+            partition=partition,
+            broker=broker,
             log_end=end,
         )
         for at_ns in (from_ns, from_ns + 1, to_ns)
         for broker, end in ((leader, ends[0]), (follower.broker, ends[1]))
-    ]  # fmt: skip
+    ]
     copy.add_lines(SAMPLES, samples)
     return injected(
         f"broker {follower.broker} was not in the ISR of {partition_name((topic, partition))} "
         f"after {_LONG_S:g} s",
         violation_at(
-            "isr-not-whole", (topic, partition), kind=kind,
+            "isr-not-whole",
+            (topic, partition),
+            kind=kind,
             detail={"missing": str(follower.broker), "leader": str(leader)},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("broker-ended")
@@ -216,7 +225,7 @@ def marker_of_other_producer(copy: RunCopy) -> InjectedChange:
         violation_at(
             "hanging-transaction", tp, first, kind="ended", detail={"producer_id": str(producer)}
         ),
-    )  # fmt: skip
+    )
 
 
 def _last_transaction(replica: Replica, ended: set[int]) -> tuple[int, int, int] | None:

@@ -44,11 +44,16 @@ class Tail:
         process = contents.new_process
         records = [
             Record(
-                topic=topic, partition=partition, offset=self.end + number, process=process,
-                value=value_of(process, sequence), op=sequence, txn=None if outcome == "ok" else 0,
+                topic=topic,
+                partition=partition,
+                offset=self.end + number,
+                process=process,
+                value=value_of(process, sequence),
+                op=sequence,
+                txn=None if outcome == "ok" else 0,
             )
             for number, sequence in enumerate(self._sequences(shapes))
-        ]  # fmt: skip
+        ]
         for number, record in enumerate(records):
             # A second apart, which leaves room for polls in between.
             at_ns = contents.after_ns + number * 1_000_000_000
@@ -90,10 +95,13 @@ class Tail:
 
     def batch(self, record: Record, *, key_shift: int = 0) -> bytes:
         return data_batch(
-            record.offset, self.epoch, key=self._keys.key_of(record.value) + key_shift,
-            value=record.value, is_tombstone=self._keys.is_tombstone(record.value),
+            record.offset,
+            self.epoch,
+            key=self._keys.key_of(record.value) + key_shift,
+            value=record.value,
+            is_tombstone=self._keys.is_tombstone(record.value),
             in_transaction=record.txn is not None,
-        )  # fmt: skip
+        )
 
     def append(self, *, offsets: int, others: bytes, odd: bytes) -> None:
         """Append batches to the in-sync replicas, and extend the final read by `offsets`."""

@@ -36,9 +36,12 @@ class Log:
         """Return a violation at a batch of this replica."""
         detail = {"broker": self.replica.broker, **facts}
         return violation_at(
-            anomaly, self.replica.topic_partition, batch["base_offset"], kind=kind,
+            anomaly,
+            self.replica.topic_partition,
+            batch["base_offset"],
+            kind=kind,
             detail={name: str(fact) for name, fact in detail.items()},
-        )  # fmt: skip
+        )
 
     @property
     def name(self) -> str:
@@ -168,12 +171,16 @@ def _divergence(copy: RunCopy, log: Log, batch: Batch, because: str = "") -> Ano
     value = next((value for _, value in held if value is not None), None)
     place = log.replica.topic_partition
     return violation_at(
-        "replica-divergence", place, batch["base_offset"], value,
-        None if value is None else producer_of(value), because=because,
+        "replica-divergence",
+        place,
+        batch["base_offset"],
+        value,
+        None if value is None else producer_of(value),
+        because=because,
         kind=_kind(copy.contents, place, batch),
         detail={
             "other_broker": str(log.replica.broker),
             "other_holds": "nothing",
             "last_offset": str(batch["last_offset"]),
         },
-    )  # fmt: skip
+    )

@@ -11,9 +11,13 @@ def early_flush(copy: RunCopy) -> InjectedChange:
     """Let a new producer's flush return just before its send fails."""
     record = new_record(copy, "fail")
     copy.add(
-        "event", process=record.process, f="flush", op=1, topic=record.topic,
+        "event",
+        process=record.process,
+        f="flush",
+        op=1,
+        topic=record.topic,
         time_ns=copy.contents.after_ns - 1,
-    )  # fmt: skip
+    )
     return injected(
         f"a flush returned before {record.name} had failed",
         violation_of("early-flush", record, offset=None),

@@ -36,10 +36,13 @@ def consume_skip(copy: RunCopy) -> InjectedChange:
     return injected(
         f"group {group} never processed {record.name}",
         violation_of(
-            "consume-skip", record, process=groups.last_reader(group, record),
-            kind=groups.commit_mode(group), detail={"group": group},
+            "consume-skip",
+            record,
+            process=groups.last_reader(group, record),
+            kind=groups.commit_mode(group),
+            detail={"group": group},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("consume-repeat")
@@ -53,11 +56,14 @@ def consume_repeat(copy: RunCopy) -> InjectedChange:
     return injected(
         f"group {group} processed {record.name} again",
         violation_of(
-            "consume-repeat", record, value=None, process=member,
+            "consume-repeat",
+            record,
+            value=None,
+            process=member,
             kind=groups.kind_of_loss(group, record.topic_partition, mode),
             detail={"group": group, "after_process": str(member)},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("lost-commit")
@@ -68,17 +74,26 @@ def lost_commit(copy: RunCopy) -> InjectedChange:
     member = next(process for process, member_group in groups.members if member_group == group)
     asked_ns = copy.contents.after_ns
     copy.add(
-        "event", process=member, f="offset-fetch", topic=tp[0], partition=tp[1],
-        offset=offset - 1, time_ns=asked_ns + 1, detail=str(asked_ns),
-    )  # fmt: skip
+        "event",
+        process=member,
+        f="offset-fetch",
+        topic=tp[0],
+        partition=tp[1],
+        offset=offset - 1,
+        time_ns=asked_ns + 1,
+        detail=str(asked_ns),
+    )
     return injected(
         f"group {group} committed {offset} on {partition_name(tp)} but fetched {offset - 1}",
         violation_at(
-            "lost-commit", tp, offset, process=member,
+            "lost-commit",
+            tp,
+            offset,
+            process=member,
             kind=groups.kind_of_loss(group, tp, "in-sync"),
             detail={"group": group, "fetched": str(offset - 1)},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("group-stuck")
@@ -97,9 +112,15 @@ def group_stuck(copy: RunCopy) -> InjectedChange:
             return old
         if old.event == "caught-up":
             old = replace(
-                old, event="behind", working=(0,), silent=(), strangers=(), brokers_well=True,
-                bound_s=bound_s, still_s=bound_s,
-            )  # fmt: skip
+                old,
+                event="behind",
+                working=(0,),
+                silent=(),
+                strangers=(),
+                brokers_well=True,
+                bound_s=bound_s,
+                still_s=bound_s,
+            )
         return replace(
             old,
             committed={**old.committed, str(partition): committed - 1},
@@ -110,10 +131,13 @@ def group_stuck(copy: RunCopy) -> InjectedChange:
     return injected(
         f"group {group.name} stalled before the end of {end.topic}/{partition}",
         violation_at(
-            "group-stuck", (end.topic, partition), committed - 1,
-            kind=STALLED, detail={"group": group.name, "end": str(committed)},
+            "group-stuck",
+            (end.topic, partition),
+            committed - 1,
+            kind=STALLED,
+            detail={"group": group.name, "end": str(committed)},
         ),
-    )  # fmt: skip
+    )
 
 
 class Groups:

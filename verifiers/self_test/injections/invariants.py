@@ -48,9 +48,15 @@ class _Setting:
 
     def read(self, broker: int, end: int, *, since_ns: int) -> None:
         reading = ReplicaState(
-            broker, since_ns + self.ahead_ns, self.at_ns + _ORDER_NS + self.ahead_ns, 0, end, end,
-            self.state.leader_epoch, isr=self.state.isr if broker == self.leader else (),
-        )  # fmt: skip
+            broker,
+            since_ns + self.ahead_ns,
+            self.at_ns + _ORDER_NS + self.ahead_ns,
+            0,
+            end,
+            end,
+            self.state.leader_epoch,
+            isr=self.state.isr if broker == self.leader else (),
+        )
         self.append(broker, REPLICA_STATES, reading.line(partition_name(self.tp)))
 
     def log(self, text: str) -> None:
@@ -88,10 +94,16 @@ def _setting(copy: RunCopy) -> _Setting:
     time_ns, wall_ms = first_of(clock, "the replicas were not sampled")
     ahead_ns = time_ns - sum(contents.timeline.clock.monotonic.span_ns(time_ns)) // 2
     setting = _Setting(
-        copy=copy, tp=tp, state=state, leader=leader, follower=follower, at_ns=at_ns,
+        copy=copy,
+        tp=tp,
+        state=state,
+        leader=leader,
+        follower=follower,
+        at_ns=at_ns,
         folders={node: contents.name_within(log.parent) for node, log in logs.items()},
-        wall_ms=wall_ms + (at_ns + ahead_ns - time_ns) // 1_000_000, ahead_ns=ahead_ns,
-    )  # fmt: skip
+        wall_ms=wall_ms + (at_ns + ahead_ns - time_ns) // 1_000_000,
+        ahead_ns=ahead_ns,
+    )
     for folder in setting.folders.values():
         line = f"C {at_ns + ahead_ns + _STEP_NS} {setting.wall_ms + _STEP_NS // 1_000_000} .\n"
         copy.write(f"{folder}/{REPLICA_STATES}", line.encode())

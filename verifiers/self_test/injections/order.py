@@ -125,10 +125,13 @@ def _reversed(copy: RunCopy, anomaly: str, *, in_txn: bool) -> InjectedChange:
         f"the records of process {first.process} at @{first.offset} and @{second.offset} of "
         f"{partition_name(first.topic_partition)} were swapped",
         violation_of(
-            anomaly, second, offset=first.offset, kind="order",
+            anomaly,
+            second,
+            offset=first.offset,
+            kind="order",
             detail={"after_value": str(first.value), "after_offset": str(second.offset)},
         ),
-    )  # fmt: skip
+    )
 
 
 def _violation_at_poll(anomaly: str, polled: PolledRecord, **more: Any) -> AnomalyRow:  # noqa: ANN401  (as in offence_at)
@@ -192,11 +195,16 @@ def _poll_sequences(contents: RunContents) -> Iterator[tuple[list[PolledRecord],
         cells = polls.cells(chosen, "time_ns", "op", "position", "offset", "value")
         sequence = [
             PolledRecord(
-                row=row, process=process, topic_partition=tp, op=op, offset=offset, value=value,
+                row=row,
+                process=process,
+                topic_partition=tp,
+                op=op,
+                offset=offset,
+                value=value,
                 time_ns=time_ns,
             )
             for row, time_ns, op, _, offset, value in sorted(cells, key=itemgetter(1, 2, 3))
-        ]  # fmt: skip
+        ]
         resets = events.cells(breaking & events.among("process", process), "f", "op", "time_ns")
         yield sequence, [(f, op, time_ns) for _, f, op, time_ns in resets]
 

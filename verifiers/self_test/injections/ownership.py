@@ -53,10 +53,13 @@ def fenced_commit(copy: RunCopy) -> InjectedChange:
         "a replaced member committed after its successor",
         violation_at("fenced-commit", members.tp, 0, process=members.first),
         violation_at(
-            "double-owner", members.tp, process=members.second, kind="session-lost",
+            "double-owner",
+            members.tp,
+            process=members.second,
+            kind="session-lost",
             because="The replaced member still believed that it owned the partition.",
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("revoked-delivery", feature=OWNERSHIP)
@@ -80,13 +83,16 @@ def static_reassignment(copy: RunCopy) -> InjectedChange:
     listed = Confirmation(observed=True, details={"in_group_after_s": 0.01})
     restart = [
         MoveDecided(
-            id="new", time_ns=members.time_ns(0), move="restart", process=members.first,
+            id="new",
+            time_ns=members.time_ns(0),
+            move="restart",
+            process=members.first,
             successor=members.second,
         ),
         MoveMade(id="new", time_ns=members.time_ns(5), stable=True),
         MoveSeen(id="new", time_ns=members.time_ns(10), evidence=listed),
         MoveSettled(id="new", time_ns=members.time_ns(15)),
-    ]  # fmt: skip
+    ]
     copy.add_lines(MEMBERS, restart)
     return injected(
         "a static member did not get its partition back",
@@ -146,6 +152,12 @@ class _NewMembers:
         self, process: int, at_ms: int, f: str, detail: str | None = None, offset: int | None = None
     ) -> None:
         self._copy.add(
-            "event", process=process, f=f, topic=self.tp[0], partition=self.tp[1], offset=offset,
-            time_ns=self.time_ns(at_ms), detail=detail,
-        )  # fmt: skip
+            "event",
+            process=process,
+            f=f,
+            topic=self.tp[0],
+            partition=self.tp[1],
+            offset=offset,
+            time_ns=self.time_ns(at_ms),
+            detail=detail,
+        )

@@ -97,6 +97,10 @@ def _some_end(copy: RunCopy) -> FinalReadRange:
 
 def _line(event: LogStartEvent, end: FinalReadRange, offset: int, at_ns: int) -> LogStart:
     return LogStart(
-        event=event, topic=end.topic, partition=end.partition, offset=offset, asked_ns=at_ns,
+        event=event,
+        topic=end.topic,
+        partition=end.partition,
+        offset=offset,
+        asked_ns=at_ns,
         answered_ns=at_ns,
-    )  # fmt: skip
+    )

@@ -64,9 +64,14 @@ def share_undelivered(copy: RunCopy) -> InjectedChange:
         if not isinstance(old, GroupAwaited) or old.event != "caught-up":
             return old
         return replace(
-            old, event="behind", committed={**old.committed, str(record.partition): record.offset},
-            still_s=old.bound_s, working=(member,), strangers=(), brokers_well=True,
-        )  # fmt: skip
+            old,
+            event="behind",
+            committed={**old.committed, str(record.partition): record.offset},
+            still_s=old.bound_s,
+            working=(member,),
+            strangers=(),
+            brokers_well=True,
+        )
 
     copy.edit_lines(MEMBERS, lambda events: map(stalled, events))
     return injected(
@@ -144,7 +149,14 @@ def _deliver(  # noqa: PLR0913 (what a delivery has)
         (share.ACKNOWLEDGED, None, acknowledged_ns + 1, share.CONFIRMED),
     ):
         copy.add(
-            "event", process=process, op=0, f=f, topic=record.topic, partition=record.partition,
-            offset=offset, time_ns=zero_ns + time_ns, detail=detail,
-        )  # fmt: skip
+            "event",
+            process=process,
+            op=0,
+            f=f,
+            topic=record.topic,
+            partition=record.partition,
+            offset=offset,
+            time_ns=zero_ns + time_ns,
+            detail=detail,
+        )
     return process

@@ -94,9 +94,13 @@ def acked_below_min_isr(copy: RunCopy) -> InjectedChange:
         due = within & (invoked >= asked_ns)
         detail = {"leader": str(state.leader), "isr": ",".join(map(str, state.isr))}
         sample = IsrCountSample(
-            topic=tp[0], partition=tp[1], asked_ns=asked_ns, answered_ns=asked_ns,
-            broker=state.leader or 0, count=len(state.isr),
-        )  # fmt: skip
+            topic=tp[0],
+            partition=tp[1],
+            asked_ns=asked_ns,
+            answered_ns=asked_ns,
+            broker=state.leader or 0,
+            count=len(state.isr),
+        )
         copy.add_lines(SAMPLES, [sample])
         copy.edit_run(contract={**(contents.run.info.contract or {}), "min_isr": min_isr})
         return injected(

@@ -41,10 +41,12 @@ def precommitted_read(copy: RunCopy) -> InjectedChange:
     return injected(
         f"a transaction read its own record, {record.name}",
         violation_of(
-            "precommitted-read", record, kind="read_committed",
+            "precommitted-read",
+            record,
+            kind="read_committed",
             detail={"txn": str(number), "records": "1"},
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("G1c")

@@ -38,11 +38,13 @@ def acknowledged_twice(copy: RunCopy) -> InjectedChange:
         f"{record.name} was acknowledged to two producers",
         _conflict(record, other, "acks"),
         violation_of(
-            "lost-write", other, because=because,
+            "lost-write",
+            other,
+            because=because,
             # It was sent after everything else, and nothing has happened since.
             kind="unexplained" if copy.contents.timeline.states else None,
         ),
-    )  # fmt: skip
+    )
 
 
 @injection("inconsistent-offsets", "reads")

@@ -32,17 +32,33 @@ from workloads.clients.adapters.server import Server
 T = TypeVar("T")
 
 _COMMON_KEYS = (
-    "connections.max.idle.ms", "metadata.max.age.ms", "request.timeout.ms", "retry.backoff.ms",
-)  # fmt: skip
+    "connections.max.idle.ms",
+    "metadata.max.age.ms",
+    "request.timeout.ms",
+    "retry.backoff.ms",
+)
 _PRODUCER_KEYS = (
-    "acks", "enable.idempotence", "linger.ms", "compression.type", "transaction.timeout.ms",
+    "acks",
+    "enable.idempotence",
+    "linger.ms",
+    "compression.type",
+    "transaction.timeout.ms",
     "max.request.size",
-)  # fmt: skip
+)
 _CONSUMER_KEYS = (
-    "auto.offset.reset", "isolation.level", "check.crcs", "session.timeout.ms",
-    "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.min.bytes", "fetch.max.bytes",
-    "fetch.max.wait.ms", "max.partition.fetch.bytes", "auto.commit.interval.ms", "client.rack",
-)  # fmt: skip
+    "auto.offset.reset",
+    "isolation.level",
+    "check.crcs",
+    "session.timeout.ms",
+    "heartbeat.interval.ms",
+    "max.poll.interval.ms",
+    "fetch.min.bytes",
+    "fetch.max.bytes",
+    "fetch.max.wait.ms",
+    "max.partition.fetch.bytes",
+    "auto.commit.interval.ms",
+    "client.rack",
+)
 _ASSIGNORS = {
     "RangeAssignor": RangePartitionAssignor,
     "RoundRobinAssignor": RoundRobinPartitionAssignor,

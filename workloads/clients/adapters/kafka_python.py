@@ -31,20 +31,42 @@ from workloads.clients.adapters.library import (
 from workloads.clients.adapters.server import Server
 
 _COMMON_KEYS = (
-    "connections.max.idle.ms", "metadata.max.age.ms", "reconnect.backoff.ms",
-    "reconnect.backoff.max.ms", "request.timeout.ms", "retry.backoff.ms", "send.buffer.bytes",
+    "connections.max.idle.ms",
+    "metadata.max.age.ms",
+    "reconnect.backoff.ms",
+    "reconnect.backoff.max.ms",
+    "request.timeout.ms",
+    "retry.backoff.ms",
+    "send.buffer.bytes",
     "receive.buffer.bytes",
-)  # fmt: skip
+)
 _PRODUCER_KEYS = (
-    "acks", "enable.idempotence", "retries", "max.in.flight.requests.per.connection", "linger.ms",
-    "batch.size", "delivery.timeout.ms", "compression.type", "transaction.timeout.ms",
-    "max.request.size", "max.block.ms",
-)  # fmt: skip
+    "acks",
+    "enable.idempotence",
+    "retries",
+    "max.in.flight.requests.per.connection",
+    "linger.ms",
+    "batch.size",
+    "delivery.timeout.ms",
+    "compression.type",
+    "transaction.timeout.ms",
+    "max.request.size",
+    "max.block.ms",
+)
 _CONSUMER_KEYS = (
-    "auto.offset.reset", "isolation.level", "check.crcs", "session.timeout.ms",
-    "heartbeat.interval.ms", "max.poll.interval.ms", "fetch.min.bytes", "fetch.max.bytes",
-    "fetch.max.wait.ms", "max.partition.fetch.bytes", "auto.commit.interval.ms", "client.rack",
-)  # fmt: skip
+    "auto.offset.reset",
+    "isolation.level",
+    "check.crcs",
+    "session.timeout.ms",
+    "heartbeat.interval.ms",
+    "max.poll.interval.ms",
+    "fetch.min.bytes",
+    "fetch.max.bytes",
+    "fetch.max.wait.ms",
+    "max.partition.fetch.bytes",
+    "auto.commit.interval.ms",
+    "client.rack",
+)
 _COMMIT_MS, _POSITION_MS, _CLOSE_S = 30_000, 1_000, 10
 
 

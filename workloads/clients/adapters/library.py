@@ -235,12 +235,16 @@ def records_of(polled: Mapping[Any, Sequence[Any]]) -> list[Record]:
     """Return the result of kafka-python's `poll` or aiokafka's `getmany` as one list."""
     return [
         Record(
-            topic=each.topic, partition=each.partition, offset=each.offset, key=each.key,
-            value=each.value, headers=each.headers or (),
+            topic=each.topic,
+            partition=each.partition,
+            offset=each.offset,
+            key=each.key,
+            value=each.value,
+            headers=each.headers or (),
         )
         for records in polled.values()
         for each in records
-    ]  # fmt: skip
+    ]
 
 
 def acks_name(acks: object) -> str:

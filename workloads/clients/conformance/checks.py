@@ -298,7 +298,8 @@ GROUPS: Sequence[Sequence[Check]] = (
         Check("assign", "succeeds", _assigns, is_essential=True),
         Check("poll", "returns complete records in order, up to max", _polls, is_essential=True),
         Check(
-            "position", "follows the last record",
+            "position",
+            "follows the last record",
             lambda s: _expect("the position", s.offsets("position"), [_RECORDS]),
         ),
         Check("assign", "starts at a given offset", _rereads("assign", 3)),
@@ -306,7 +307,8 @@ GROUPS: Sequence[Sequence[Check]] = (
         Check("ends", "returns the watermarks", _lists_ends),
         Check("partitions", "lists them", _lists_partitions),
         Check(
-            "committed", "is null without a commit",
+            "committed",
+            "is null without a commit",
             lambda s: _expect("the offset", s.offsets("committed"), [None]),
         ),
         Check("group_metadata", "returns a group", lambda s: s.call("group_metadata")["group"]),
@@ -317,4 +319,4 @@ GROUPS: Sequence[Sequence[Check]] = (
         Check("committed", "returns the commit", _reads_commit),
         Check("close", "leaves the group", _closes),
     ),
-)  # fmt: skip
+)

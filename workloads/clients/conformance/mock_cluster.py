@@ -80,9 +80,14 @@ def _relay(client: socket.socket, broker: socket.socket, change: Callable[[bytes
         if api_key == API_VERSIONS and version > _HIGHEST_API_VERSIONS:
             # The mock's own refusal is malformed. Kafka's lists the versions of ApiVersions.
             refusal = struct.pack(
-                ">ihihhh", correlation_id, KafkaError.UNSUPPORTED_VERSION, 1, API_VERSIONS, 0,
+                ">ihihhh",
+                correlation_id,
+                KafkaError.UNSUPPORTED_VERSION,
+                1,
+                API_VERSIONS,
+                0,
                 _HIGHEST_API_VERSIONS,
-            )  # fmt: skip
+            )
             client.sendall(len(refusal).to_bytes(4) + refusal)
         else:
             broker.sendall(request)

@@ -67,9 +67,12 @@ def check_client(
                     if status != "passed" and check.is_essential:
                         missing = missing or check.op
                     yield CheckResult(
-                        op=check.op, expectation=check.expectation, status=status, detail=detail,
+                        op=check.op,
+                        expectation=check.expectation,
+                        status=status,
+                        detail=detail,
                         is_needed=check.op in needed,
-                    )  # fmt: skip
+                    )
 
 
 def _run(check: Check, subject: Subject) -> tuple[Status, str]:

@@ -80,9 +80,14 @@ async def serve(proxy: Redirected, path: Path) -> None:
     commands: dict[str, Callable[..., Reply]] = {
         method.__name__: method
         for method in (
-            proxy.listen, proxy.leases, proxy.unlisten, proxy.arm, proxy.disarm, proxy.journal,
+            proxy.listen,
+            proxy.leases,
+            proxy.unlisten,
+            proxy.arm,
+            proxy.disarm,
+            proxy.journal,
         )
-    }  # fmt: skip
+    }
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer):

@@ -335,9 +335,14 @@ def _connect(node: ServiceNode, document: dict[str, Any], free_port: int, say: S
     service = document["services"][node.service]
     service["ports"] = [
         *(service.get("ports") or []),
-        {"mode": "ingress", "host_ip": "127.0.0.1", "target": target,
-         "published": str(free_port), "protocol": "tcp"},
-    ]  # fmt: skip
+        {
+            "mode": "ingress",
+            "host_ip": "127.0.0.1",
+            "target": target,
+            "published": str(free_port),
+            "protocol": "tcp",
+        },
+    ]
     return replace(node, port=free_port)
 
 

@@ -70,9 +70,11 @@ class AppService:
         early = needed | with_dependencies(started - own, services)
         prefixes = tuple(f"{name}-instance-" for name in names)
         return replace(
-            self, later=frozenset({*names, *(own - early)}), followers=frozenset(followers),
+            self,
+            later=frozenset({*names, *(own - early)}),
+            followers=frozenset(followers),
             is_entered=any(host.startswith(prefixes) for host in hosts),
-        )  # fmt: skip
+        )
 
 
 def instance_service(service: str, number: int) -> str:
@@ -190,11 +192,13 @@ def add_endpoint(document: Document, app: AppService, *, image: str) -> None:
     service = document["services"][app.name]
     networks = service.get("networks") or ["default"]
     document["services"][ENDPOINT_SERVICE] = {
-        "image": image, "entrypoint": ["sleep", "infinity"], "stop_signal": "SIGKILL",
+        "image": image,
+        "entrypoint": ["sleep", "infinity"],
+        "stop_signal": "SIGKILL",
         "container_name": container_name(document["name"], ENDPOINT_SERVICE),
         "labels": dict(service["labels"]),
         "networks": {name: {"aliases": [app.endpoint]} for name in networks},
-    }  # fmt: skip
+    }
     if app.endpoint == ENDPOINT_SERVICE:
         url = f"http://{AUTO_ENDPOINT}"
         service["environment"] = {"APP_ENDPOINT_URL": url, **(service.get("environment") or {})}

@@ -279,8 +279,12 @@ def write_properties(name: str, document: Document, changes: Mapping[str, str]) 
         environment["BROKER_ID"] = environment["NODE_ID"] = changes["broker.id"]
     if "advertised.listeners" in changes:
         # These would conflict with the listeners, or need the Docker socket, which is not mounted.
-        for key in ("KAFKA_ADVERTISED_HOST_NAME", "KAFKA_ADVERTISED_PORT", "HOSTNAME_COMMAND",
-                    "PORT_COMMAND"):  # fmt: skip
+        for key in (
+            "KAFKA_ADVERTISED_HOST_NAME",
+            "KAFKA_ADVERTISED_PORT",
+            "HOSTNAME_COMMAND",
+            "PORT_COMMAND",
+        ):
             environment.pop(key, None)
         if is_bitnami:
             environment["ALLOW_PLAINTEXT_LISTENER"] = "yes"

@@ -39,7 +39,10 @@ def build_services(file: ComposeFile, *, say: Say) -> None:
         path, secrets = Path(folder, "compose.json"), file.document.get("secrets") or {}
         path.write_text(json.dumps({"name": "kafka-chaos", "services": builds, "secrets": secrets}))
         run_logged(
-            [*compose_command([path]), "build"], log=cache_folder() / "compose-build.log",
-            timeout_s=_BUILD_S, what=f"the image of {', '.join(builds)}", say=say,
+            [*compose_command([path]), "build"],
+            log=cache_folder() / "compose-build.log",
+            timeout_s=_BUILD_S,
+            what=f"the image of {', '.join(builds)}",
+            say=say,
             environment=builder_environment(),
-        )  # fmt: skip
+        )

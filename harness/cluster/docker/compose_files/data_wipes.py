@@ -18,14 +18,23 @@ from harness.cluster.docker.compose_files.services import Service, command_of, l
 from harness.core.errors import UsageError
 
 _KAFKA_DEFAULTS = (
-    "/tmp/kafka-logs", "/tmp/kraft-combined-logs", "/tmp/kraft-broker-logs",  # noqa: S108
-    "/tmp/kraft-controller-logs", "/var/lib/kafka/data", "/bitnami/kafka/data",  # noqa: S108
-    "/kafka/data", "/kafka/kafka-logs-1",
-)  # fmt: skip
+    "/tmp/kafka-logs",  # noqa: S108
+    "/tmp/kraft-combined-logs",  # noqa: S108
+    "/tmp/kraft-broker-logs",  # noqa: S108
+    "/tmp/kraft-controller-logs",  # noqa: S108
+    "/var/lib/kafka/data",
+    "/bitnami/kafka/data",
+    "/kafka/data",
+    "/kafka/kafka-logs-1",
+)
 _ZOOKEEPER_DEFAULTS = (
-    "/data", "/datalog", "/var/lib/zookeeper/data", "/var/lib/zookeeper/log",
-    "/bitnami/zookeeper/data", "/tmp/zookeeper",  # noqa: S108
-)  # fmt: skip
+    "/data",
+    "/datalog",
+    "/var/lib/zookeeper/data",
+    "/var/lib/zookeeper/log",
+    "/bitnami/zookeeper/data",
+    "/tmp/zookeeper",  # noqa: S108
+)
 _HARMLESS = re.compile(r"(lost\+found|\.lock|\.pid)$")
 _CONDITION = re.compile(r"\b(if|case|test)\s|\[\s|\|\|(?!\s*(true|:))")
 _COMMAND = re.compile(r"(?<![\w.-])(rm|find|cd)\s+([^;&|\n)]*)")

@@ -25,9 +25,17 @@ from harness.core.errors import UsageError
 from harness.core.support.progress import Say
 
 _OF_NAMESPACE = (
-    "networks", "ports", "expose", "hostname", "domainname", "mac_address", "extra_hosts", "dns",
-    "dns_search", "dns_opt",
-)  # fmt: skip
+    "networks",
+    "ports",
+    "expose",
+    "hostname",
+    "domainname",
+    "mac_address",
+    "extra_hosts",
+    "dns",
+    "dns_search",
+    "dns_opt",
+)
 _DOCKER_HOST = re.compile(r"(host|gateway)\.(docker|containers|lima)\.internal|172\.17\.0\.1")
 _HOST_VARIABLE = re.compile(r"(?i)(host(name)?|server|addr(ess)?|ur[il]|dsn|endpoint)e?s?$")
 _FIRST_HOST = re.compile(r"(?:[\w:+]+://)?(?:[^@/\s]*@)?([\w-]+(?:\.[\w-]+)+)(?=[:/,]|$)")
@@ -115,11 +123,15 @@ def add_gates(
             _add_alias(service, alias)
         sysctls = service.get("sysctls") or {}
         services[gate] = {
-            "image": image, "container_name": containers[gate], "labels": dict(labels),
-            "entrypoint": ["sleep", "infinity"], "stop_signal": "SIGKILL", "cap_add": ["NET_ADMIN"],
+            "image": image,
+            "container_name": containers[gate],
+            "labels": dict(labels),
+            "entrypoint": ["sleep", "infinity"],
+            "stop_signal": "SIGKILL",
+            "cap_add": ["NET_ADMIN"],
             "sysctls": {key: sysctls.pop(key) for key in list(sysctls) if key.startswith("net.")},
             **{key: service.pop(key) for key in _OF_NAMESPACE if key in service},
-        }  # fmt: skip
+        }
         for each in [each for each in services if _namespace_owner(each, services) == name]:
             services[each]["network_mode"] = f"service:{gate}"
             _add_dependency(services[each], gate)

@@ -59,10 +59,12 @@ class OutsideAddress(UsageError):
         kind = "ZooKeeper" if setting in (_ZOOKEEPER, _ENSEMBLE) else "controller"
         verb = f"is not a {kind} service" if len(hosts) == 1 else f"are not {kind} services"
         return cls(
-            service, setting, hosts,
+            service,
+            setting,
+            hosts,
             f"which {verb} of the file, so the run's copy could join a real cluster. Use the "
             "names of services, or pass the file that has them with another --compose.",
-        )  # fmt: skip
+        )
 
 
 def reject_outside_addresses(
@@ -95,16 +97,20 @@ def _check_hosts(
         addresses = extra_hosts(services[name]).get(host.lower(), [])
         if mapped := [a for a in addresses if not (is_own_address(a) or services_at(a, services))]:
             raise OutsideAddress(
-                name, setting, [host],
+                name,
+                setting,
+                [host],
                 f"which extra_hosts maps to {mapped[0]}, so the run's copy could join a real "
                 "cluster. Remove that entry.",
-            )  # fmt: skip
+            )
         if not any(shares_network(name, target, services) for target in names):
             raise OutsideAddress(
-                name, setting, [host],
+                name,
+                setting,
+                [host],
                 f"which is on none of the networks of {name}, so the name would not lead to that "
                 "service. Put both on one network.",
-            )  # fmt: skip
+            )
 
 
 def _settings(

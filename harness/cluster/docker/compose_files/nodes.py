@@ -96,9 +96,11 @@ def find_nodes(
     nodes = list(zookeepers)
     node_ids = _node_ids(kafka, services)
     listeners = choose_listeners(
-        {name: kafka[name].properties for name in brokers}, services, client or ClientSecurity(),
+        {name: kafka[name].properties for name in brokers},
+        services,
+        client or ClientSecurity(),
         is_alone=len(brokers) == 1 and not has_app,
-    )  # fmt: skip
+    )
     for name, (node_id, is_assigned) in node_ids.items():
         properties, listener = kafka[name].properties, listeners.get(name)
         id_key = "node.id" if "process.roles" in properties else "broker.id"
@@ -109,11 +111,15 @@ def find_nodes(
             changes["zookeeper.connect"] = servers + chroot_of(properties)
         nodes.append(
             ServiceNode(
-                node_id=node_id, service=name, kind=kafka[name].kind, listener=listener,
-                port=listener.host_port if listener else None, properties=properties,
+                node_id=node_id,
+                service=name,
+                kind=kafka[name].kind,
+                listener=listener,
+                port=listener.host_port if listener else None,
+                properties=properties,
                 changes=changes,
             )
-        )  # fmt: skip
+        )
     _reject_duplicate_ids(nodes)
     return tuple(sorted(nodes, key=lambda node: (_ORDER.index(node.kind), node.node_id)))
 

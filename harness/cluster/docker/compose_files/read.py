@@ -240,10 +240,18 @@ def read_compose_file(  # noqa: PLR0913 (keywords)
                 f"started: add it to depends_on, or pass --compose-service {other}."
             )
     return ComposeFile(
-        paths=paths, document=document, nodes=nodes, skipped_services=skipped, origins=origins,
-        unset_variables=unset, app=app, egress=tuple(egress), replaced=replaced,
-        warnings=tuple(warnings), undeclared=undeclared,
-    )  # fmt: skip
+        paths=paths,
+        document=document,
+        nodes=nodes,
+        skipped_services=skipped,
+        origins=origins,
+        unset_variables=unset,
+        app=app,
+        egress=tuple(egress),
+        replaced=replaced,
+        warnings=tuple(warnings),
+        undeclared=undeclared,
+    )
 
 
 def read_document(paths: Sequence[Path], requested: Sequence[str] = ()) -> Document:

@@ -39,8 +39,11 @@ _FOR_KAFKA = re.compile(r"(?i)kafka|cmak|zookeeper[._-]connect\b|--zookeeper|zk-
 _PLAIN = "PLAINTEXT"
 _USE_PLAINTEXT = "use a PLAINTEXT listener, or leave out --brokers."
 _PRODUCTS = {
-    "8081": "schema registry", "8082": "HTTP proxy", "8083": "Kafka Connect", "9644": "admin API",
-}  # fmt: skip
+    "8081": "schema registry",
+    "8082": "HTTP proxy",
+    "8083": "Kafka Connect",
+    "9644": "admin API",
+}
 """By the end of a port of Redpanda or fast-data-dev."""
 
 
@@ -116,10 +119,13 @@ def stub_brokers(document: Document, cluster: str | None, program: str | None) -
         for number, name in enumerate(brokers, 1)
     )
     return Replaced(
-        stubs=tuple(nodes), ports=ports, published=tuple(published), removed=hosts,
+        stubs=tuple(nodes),
+        ports=ports,
+        published=tuple(published),
+        removed=hosts,
         is_found=is_found,
         secured={port: protocol for port, protocol in protocols.items() if protocol != _PLAIN},
-    )  # fmt: skip
+    )
 
 
 def _has_other_users(zookeepers: set[str], kafka: Collection[str], document: Document) -> bool:

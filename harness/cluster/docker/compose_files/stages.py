@@ -61,7 +61,10 @@ def add_stages(
 ) -> None:
     for stage, conditions in _plan_stages(document, later, app).items():
         document["services"][stage] = {
-            "image": image, "entrypoint": ["true"], "network_mode": "none", "labels": dict(labels),
+            "image": image,
+            "entrypoint": ["true"],
+            "network_mode": "none",
+            "labels": dict(labels),
             "profiles": [PROFILE],
             "depends_on": {name: {"condition": each} for name, each in conditions.items()},
-        }  # fmt: skip
+        }

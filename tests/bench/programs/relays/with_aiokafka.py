@@ -30,9 +30,12 @@ async def main():
     brokers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
     producer = AIOKafkaProducer(bootstrap_servers=brokers, acks="all")
     consumer = AIOKafkaConsumer(
-        "events", bootstrap_servers=brokers, group_id="relay", auto_offset_reset="earliest",
+        "events",
+        bootstrap_servers=brokers,
+        group_id="relay",
+        auto_offset_reset="earliest",
         enable_auto_commit=False,
-    )  # fmt: skip
+    )
     async with producer, consumer:
         while not stop.is_set():
             polled = await consumer.getmany(timeout_ms=500, max_records=500)

@@ -28,9 +28,12 @@ def main():
     brokers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
     producer = KafkaProducer(bootstrap_servers=brokers, acks="all")
     consumer = KafkaConsumer(
-        "events", bootstrap_servers=brokers, group_id="relay", auto_offset_reset="earliest",
+        "events",
+        bootstrap_servers=brokers,
+        group_id="relay",
+        auto_offset_reset="earliest",
         enable_auto_commit=False,
-    )  # fmt: skip
+    )
     while not stop.is_set():
         batch = [record for records in consumer.poll(500).values() for record in records]
         if not batch:

@@ -43,9 +43,11 @@ def send(producer, records):
     for record in records:
         try:
             producer.produce(
-                "copies", record.value(), record.key(),
+                "copies",
+                record.value(),
+                record.key(),
                 on_delivery=lambda error, _, record=record: on_result(error, record),
-            )  # fmt: skip
+            )
         except KafkaException as error:
             if error.args[0].code() == error.args[0]._FATAL:
                 raise

@@ -218,9 +218,15 @@ def test_only_inputs_with_ids_of_their_own_get_producers_and_a_run_stores_them(t
 
 def test_validate_prints_a_record(invoke):
     code, _, err = invoke(
-        "validate", "--app=a", "--app-input=in", "--app-input=more", "--app-output=out",
-        "--app-key=int32:{key}", "--app-header=__TypeId__=[b]order", "--app-record={uuid}",
-    )  # fmt: skip
+        "validate",
+        "--app=a",
+        "--app-input=in",
+        "--app-input=more",
+        "--app-output=out",
+        "--app-key=int32:{key}",
+        "--app-header=__TypeId__=[b]order",
+        "--app-record={uuid}",
+    )
 
     assert code == 0
     for text in ("A record of more:", "key: 0x00000000", "__TypeId__: [b]order", uuid_of(RUN, 0)):
@@ -241,17 +247,27 @@ def test_validate_looks_for_the_id_in_the_encoded_bytes(invoke, tmp_path, kind, 
     (tmp_path / "a.avsc").write_text(json.dumps(schema))
 
     result, _, err = invoke(
-        "validate", "--app=a", "--app-input=in", "--app-output=out", "--app-schema=a.avsc",
-        '--app-record={"id": {number}}', "--app-key={id}",
-    )  # fmt: skip
+        "validate",
+        "--app=a",
+        "--app-input=in",
+        "--app-output=out",
+        "--app-schema=a.avsc",
+        '--app-record={"id": {number}}',
+        "--app-key={id}",
+    )
 
     assert (result, text in err) == (code, True)
 
 
 def test_the_plan_has_the_length_of_an_outage(invoke):
     _, out, _ = invoke(
-        "plan", "--app=a", "--app-input=in", "--app-endpoint=localhost:8025", "--json",
-        "--app-cases=endpoint-fails,sigterm", "--app-outage=2m",
-    )  # fmt: skip
+        "plan",
+        "--app=a",
+        "--app-input=in",
+        "--app-endpoint=localhost:8025",
+        "--json",
+        "--app-cases=endpoint-fails,sigterm",
+        "--app-outage=2m",
+    )
 
     assert [step["hold_s"] == 120 for step in json.loads(out)["steps"]] == [False, True]

@@ -19,13 +19,39 @@ from tests.unit.harness.app_records.test_dumps import FORMS, PIECES, REFUSED
 
 ID, UUID = id_of(SAMPLE_RUN, 7), uuid_of(SAMPLE_RUN, 8)
 IDS = [
-    ID, ID.upper(), f"{ID} {ID}", f"{ID} {UUID}", UUID, UUID.replace("-", ""), id_of("f" * 16, 7),
+    ID,
+    ID.upper(),
+    f"{ID} {ID}",
+    f"{ID} {UUID}",
+    UUID,
+    UUID.replace("-", ""),
+    id_of("f" * 16, 7),
     id_as("number", SAMPLE_RUN, 9, 1),
-]  # fmt: skip
+]
 CELLS = [
-    "", " ", "1", "-0", "007", "2.50", "1e5", "NaN", "9" * 19, "9" * 40, "ann", "NULL", "\\N", "é",
-    '"a,b"', '"a\nb"', '"', "a\\tb", "a\r", "\x7f", "true", *IDS,
-]  # fmt: skip
+    "",
+    " ",
+    "1",
+    "-0",
+    "007",
+    "2.50",
+    "1e5",
+    "NaN",
+    "9" * 19,
+    "9" * 40,
+    "ann",
+    "NULL",
+    "\\N",
+    "é",
+    '"a,b"',
+    '"a\nb"',
+    '"',
+    "a\\tb",
+    "a\r",
+    "\x7f",
+    "true",
+    *IDS,
+]
 VALUES = st.recursive(
     st.sampled_from([None, True, 1, -0.0, 2.5, 1e300, 2**63, "", "é\n\ud800", *IDS]),
     lambda inner: (
@@ -72,9 +98,10 @@ def test_the_usual_forms_are_read_in_bulk(form):
 
 
 @given(
-    st.sampled_from(",\t|"), st.sampled_from(["{id}", "{uuid}", "{number}"]),
+    st.sampled_from(",\t|"),
+    st.sampled_from(["{id}", "{uuid}", "{number}"]),
     st.lists(st.lists(st.lists(st.sampled_from(CELLS), min_size=2, max_size=3)), max_size=2),
-)  # fmt: skip
+)
 def test_any_cells(separator, record, dumps):
     first = [["who", "n"], ["ann", "1"], ["bob", "2"]]
     texts = (

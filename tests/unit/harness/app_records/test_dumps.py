@@ -80,7 +80,7 @@ def test_an_empty_dump_has_no_rows(dump):
         ('note\n"a,b"\n', "", ["a,b"]),
         ("note\n007\n12\n1.50\n", "", ["007", "12", "1.50"]),
     ],
-)  # fmt: skip
+)
 def test_text_is_read_as_its_client_wrote_it(dump, command, notes):
     assert [row["note"] for row in last_rows(dump, command=command)] == notes
 

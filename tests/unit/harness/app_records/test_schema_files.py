@@ -112,23 +112,38 @@ A = record("s.A", b="B")
         ({"a.avsc": f'/* " */ {json.dumps(B | {"doc": "a//b"})} // c'}, "", {"n": 1}, "02"),
         ({"x/y/a.avsc": A, "z/b.avsc": B, "z/broken.avsc": "B{"}, "", {"b": {"n": 1}}, "02"),
         ({"x/a.avsc": A, "x/b.avsc": B, "b.avsc": record("s.B")}, "", {"b": {"n": 1}}, "02"),
-        ({"a.avsc": record("s.A", b={"type": "B"}, d="D"), "d.avsc": record("s.D", b=B)},
-         "", {"b": {"n": 1}, "d": {"b": {"n": 2}}}, "0204"),
+        (
+            {"a.avsc": record("s.A", b={"type": "B"}, d="D"), "d.avsc": record("s.D", b=B)},
+            "",
+            {"b": {"n": 1}, "d": {"b": {"n": 2}}},
+            "0204",
+        ),
         ({"a.avsc": ["s.B", "s.C"], "b.avsc": B, "c.avsc": C}, "", {"s.C": {"n": 1}}, "0202"),
         ({"a.avsc": ["s.B", "s.C"], "b.avsc": B, "c.avsc": C}, "C", {"n": 1}, "02"),
         ({"a.avsc": ["null", B]}, "", {"n": 1}, "0202"),
         ({"a.avsc": [B, C]}, "", {"C": {"n": 1}}, "0202"),
         ({"a.avsc": [B, A]}, "A", {"b": {"n": 1}}, "02"),
         ({"a.avsc": [B]}, "", {"n": 1}, "02"),
-        ({"a.avpr": {"protocol": "P", "namespace": "s", "types": [B, record("A", b="B")]}},
-         "", {"b": {"n": 1}}, "02"),
-        ({"a.avdl": 'protocol P { import idl "2/b.avdl"; record A { s.B b; } }',
-          "1/b.avsc": record("s.B"), "2/b.avdl": "namespace s; record B { int? n = 7; }"},
-         "", {"b": {}}, "000e"),
+        (
+            {"a.avpr": {"protocol": "P", "namespace": "s", "types": [B, record("A", b="B")]}},
+            "",
+            {"b": {"n": 1}},
+            "02",
+        ),
+        (
+            {
+                "a.avdl": 'protocol P { import idl "2/b.avdl"; record A { s.B b; } }',
+                "1/b.avsc": record("s.B"),
+                "2/b.avdl": "namespace s; record B { int? n = 7; }",
+            },
+            "",
+            {"b": {}},
+            "000e",
+        ),
         ({"a.avdl": "namespace s; schema array<B>; record B { int n; }"}, "", [{"n": 1}], "020200"),
         ({"a.json": {"id": 7, "schema": json.dumps(B)}}, "", {"n": 1}, "02"),
     ],
-)  # fmt: skip
+)
 def test_an_avro_schema_is_found_in_its_files(load, files, name, value, expected):
     schema = load(files, name)
 
@@ -176,13 +191,21 @@ def test_idl_becomes_the_json_of_its_types():
     assert types == [
         {"type": "enum", "name": "Size", "doc": "A size.", "symbols": ["S", "L"], "default": "S"},
         {"type": "fixed", "name": "Hash", "aliases": ["H"], "size": 4},
-        {"type": "error", "name": "error", "fields": [
-            {"name": "at", "type": ["null", timestamp("micros")], "default": None},
-            {"name": "m", "type": prices, "order": "ignore", "default": {"k": []}},
-            {"name": "other", "type": prices},
-            {"name": "u", "type": [{"type": "int", "logicalType": "date"}, "error"], "default": -1},
-        ]},
-    ]  # fmt: skip
+        {
+            "type": "error",
+            "name": "error",
+            "fields": [
+                {"name": "at", "type": ["null", timestamp("micros")], "default": None},
+                {"name": "m", "type": prices, "order": "ignore", "default": {"k": []}},
+                {"name": "other", "type": prices},
+                {
+                    "name": "u",
+                    "type": [{"type": "int", "logicalType": "date"}, "error"],
+                    "default": -1,
+                },
+            ],
+        },
+    ]
 
 
 NEEDS_N = {"type": "object", "required": ["n"]}
@@ -196,19 +219,38 @@ def holding(reference):
 @pytest.mark.parametrize(
     ("files", "name"),
     [
-        ({"x/a.json": holding("../y/b.json"), "y/b.json": {"$ref": "c.json#/$defs/C"},
-          "y/c.json": {"$defs": {"C": NEEDS_N | holding("../x/a.json")}}}, ""),
+        (
+            {
+                "x/a.json": holding("../y/b.json"),
+                "y/b.json": {"$ref": "c.json#/$defs/C"},
+                "y/c.json": {"$defs": {"C": NEEDS_N | holding("../x/a.json")}},
+            },
+            "",
+        ),
         ({"a.json": {"$id": f"{URL}/a.json", **holding("b.json")}, "b.json": NEEDS_N}, ""),
         ({"a.json": holding(f"{URL}/b"), "x/other.json": {"$id": f"{URL}/b", **NEEDS_N}}, ""),
         ({"a.json": {"definitions": {"A": holding("#/definitions/B"), "B": NEEDS_N}}}, "A"),
         ({"a.json": {"$defs": {"A": holding("#/$defs/B"), "B": NEEDS_N}}}, "/$defs/A"),
         ({"a.json": {"components": {"schemas": {"A": holding("b.json")}}}, "b.json": NEEDS_N}, "A"),
-        ({"a.json": {"$schema": "http://json-schema.org/draft-04/schema#", **holding("b.json")},
-          "b.json": NEEDS_N}, ""),
-        ({"a.avsc": {"schemaType": "JSON", "schema": json.dumps(holding("b.json"))},
-          "b.json": NEEDS_N}, ""),
+        (
+            {
+                "a.json": {
+                    "$schema": "http://json-schema.org/draft-04/schema#",
+                    **holding("b.json"),
+                },
+                "b.json": NEEDS_N,
+            },
+            "",
+        ),
+        (
+            {
+                "a.avsc": {"schemaType": "JSON", "schema": json.dumps(holding("b.json"))},
+                "b.json": NEEDS_N,
+            },
+            "",
+        ),
     ],
-)  # fmt: skip
+)
 def test_a_json_schema_follows_its_references(load, files, name):
     own = load(files, name)
 

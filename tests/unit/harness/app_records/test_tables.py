@@ -18,9 +18,12 @@ from harness.core.errors import UsageError
 from tests.scenarios import scenario_of
 
 FLAGS = {
-    "app": "./sums", "app_input": "in", "app_output": "out", "app_expect": "SELECT 1 FROM `in`",
+    "app": "./sums",
+    "app_input": "in",
+    "app_output": "out",
+    "app_expect": "SELECT 1 FROM `in`",
     "app_actual": "SELECT 1 FROM out",
-}  # fmt: skip
+}
 FILTER = {"app_expect": None, "app_actual": None, "app_where": "n > 1"}
 TIME = (1_800_000_000_000).to_bytes(8)
 
@@ -91,7 +94,7 @@ def test_the_inputs_that_close_windows_share_a_time_after_all_earlier_ones():
         (FILTER | {"app_record": "x"}, "{id}"),
         (FILTER | {"app_output": "a,b"}, "--app-require"),
     ],
-)  # fmt: skip
+)
 def test_settings_that_do_not_fit_are_rejected(flags, message):
     with pytest.raises(UsageError) as error:
         scenario_of({name: value for name, value in (FLAGS | flags).items() if value is not None})
@@ -207,10 +210,12 @@ def test_an_input_may_be_a_binary_double():
         ("long", "{key}", b"\x02", b"1"),
         (
             {"type": "record", "name": "K", "fields": [{"name": "id", "type": "string"}]},
-            '{"id": "c{key}"}', b"\x04c1", b'{"id": "c1"}',
+            '{"id": "c{key}"}',
+            b"\x04c1",
+            b'{"id": "c1"}',
         ),
     ],
-)  # fmt: skip
+)
 def test_an_avro_key_is_encoded_and_read_again(tmp_path, schema, key, encoded, text):
     (path := tmp_path / "key.avsc").write_text(json.dumps(schema))
     flags = {"app_key": key, "app_key_schema": str(path), "app_topic_schema": [f"out/key={path}"]}

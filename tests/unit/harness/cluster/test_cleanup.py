@@ -126,8 +126,11 @@ def test_clean_removes_dead_runs_and_does_not_heal_live_ones(use: Use) -> None:
 
     assert removed == cleanup.Removed(containers=2, networks=1, volumes=1)
     assert [entry.name for entry in (*dead, *networks, *volumes) if entry.gone] == [
-        "kc-1-broker-1", "kc-1-agent", "kc-1_cluster", "kc-1_data",
-    ]  # fmt: skip
+        "kc-1-broker-1",
+        "kc-1-agent",
+        "kc-1_cluster",
+        "kc-1_data",
+    ]
     assert [entry.gone or entry.asked for entry in living] == [[], []]
     assert said[-1] == "skipped: run r2 is still running (--all removes it too)"
 

@@ -43,9 +43,13 @@ def broker(image="confluentinc/cp-kafka", zookeeper="zk:2181", **environment):
 
 def topology_of(file):
     return adapt_compose_file(
-        file, {node.service: {} for node in file.nodes}, labels=LABELS, agent_image="a", say=print,
+        file,
+        {node.service: {} for node in file.nodes},
+        labels=LABELS,
+        agent_image="a",
+        say=print,
         make_copies=lambda sources: {source: Copy(volume="v", root="/v") for source in sources},
-    )  # fmt: skip
+    )
 
 
 def adapted(file):
@@ -241,9 +245,12 @@ def test_the_native_image_has_no_jvm(fault):
 
 def test_the_programs_service_becomes_instances_that_start_later(tmp_path):
     program = {
-        "image": "billing", "depends_on": ["log", "db"], "ports": ["8080:8080"],
-        "restart": "always", "environment": {"MODE": "fast"},
-    }  # fmt: skip
+        "image": "billing",
+        "depends_on": ["log", "db"],
+        "ports": ["8080:8080"],
+        "restart": "always",
+        "environment": {"MODE": "fast"},
+    }
     services = ZOOKEEPER | {"log": broker(), "billing": program, "db": {"image": "postgres"}}
     (tmp_path / "c.yaml").write_text(yaml.safe_dump({"services": services}))
     spec = ClusterSpec(compose=str(tmp_path / "c.yaml"), app_service="billing", app_instances=2)

@@ -54,9 +54,13 @@ def read(folder, services, **top):
 
 def adapted(file, image=None):
     topology = adapt_compose_file(
-        file, {node.service: image or {} for node in file.nodes}, labels=LABELS, agent_image="a",
-        say=print, make_copies=lambda sources: {s: Copy(volume="v", root="/v") for s in sources},
-    )  # fmt: skip
+        file,
+        {node.service: image or {} for node in file.nodes},
+        labels=LABELS,
+        agent_image="a",
+        say=print,
+        make_copies=lambda sources: {s: Copy(volume="v", root="/v") for s in sources},
+    )
     return yaml.safe_load(topology.compose)
 
 
@@ -190,9 +194,12 @@ def test_a_network_that_network_mode_names_is_replaced(tmp_path, mode):
 
 def test_nodes_cannot_look_up_a_real_machine_with_the_name_of_a_service(tmp_path):
     node = kraft(
-        "1@localhost:9093", dns=[REAL], dns_search=["real.example"],
-        extra_hosts=[f"k1:{REAL}", "ldap:192.0.2.9"], volumes=["./hosts:/etc/hosts"],
-    )  # fmt: skip
+        "1@localhost:9093",
+        dns=[REAL],
+        dns_search=["real.example"],
+        extra_hosts=[f"k1:{REAL}", "ldap:192.0.2.9"],
+        volumes=["./hosts:/etc/hosts"],
+    )
 
     service = adapted(read(tmp_path, {"k1": node}))["services"]["k1"]
 

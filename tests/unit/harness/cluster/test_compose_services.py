@@ -42,10 +42,14 @@ def test_outside_brokers_are_replaced_and_other_addresses_are_kept(tmp_path):
         "OPTS": ("-Dbootstrap.servers=a.invalid:1 -Dx", "-Dbootstrap.servers=log:9092 -Dx"),
     }
     kept = {
-        "KAFKA_URL": "log:29092", "CELERY_BROKER_URL": "redis://a.invalid:6379", "USE_KAFKA": "y",
-        "MQTT_BROKER": "a.invalid:1883", "LISTEN": "0.0.0.0:9092", "KAFKA_HOST": "log",
+        "KAFKA_URL": "log:29092",
+        "CELERY_BROKER_URL": "redis://a.invalid:6379",
+        "USE_KAFKA": "y",
+        "MQTT_BROKER": "a.invalid:1883",
+        "LISTEN": "0.0.0.0:9092",
+        "KAFKA_HOST": "log",
         "DB_BOOTSTRAP": "auto",
-    }  # fmt: skip
+    }
     environment = kept | {name: given for name, (given, _) in replaced.items()}
     command = ["run", "--bootstrap-server", "a.invalid:1", "x"]
     file = with_app(tmp_path, {"environment": environment, "command": command})
@@ -136,10 +140,11 @@ def test_a_nodes_setting_is_stored_only_if_its_key_is_harmless(tmp_path, source)
 def test_the_saved_copy_has_no_value_of_an_environment(tmp_path):
     (tmp_path / "app.env").write_text("URL=pg://u:hush1@db\nTENANT=hush2\nKAFKA_API_KEY=hush3\n")
     program = {
-        "env_file": "app.env", "command": ["run", "--token", "hush4", "--tenant=hush2"],
+        "env_file": "app.env",
+        "command": ["run", "--token", "hush4", "--tenant=hush2"],
         "healthcheck": {"test": ["CMD", "mysqladmin", "ping", "-phush5"]},
         "build": {"context": ".", "args": {"NPM": "hush6"}},
-    }  # fmt: skip
+    }
 
     topology = topology_of(with_app(tmp_path, program, {"log": broker() | {"env_file": "app.env"}}))
 
@@ -199,10 +204,14 @@ def with_script(folder, script):
 @pytest.mark.parametrize(
     "script",
     [
-        "rm -rf /srv/logs/*", "/bin/rm -fr /srv/l* || true", 'rm -r "$$KAFKA_LOG_DIRS"',
-        "cd /srv && rm -rf logs", "find /srv/logs -mindepth 1 -delete", "/scripts/start.sh",
+        "rm -rf /srv/logs/*",
+        "/bin/rm -fr /srv/l* || true",
+        'rm -r "$$KAFKA_LOG_DIRS"',
+        "cd /srv && rm -rf logs",
+        "find /srv/logs -mindepth 1 -delete",
+        "/scripts/start.sh",
     ],
-)  # fmt: skip
+)
 def test_a_command_that_deletes_the_log_is_rejected(tmp_path, script):
     with pytest.raises(UsageError, match="command of log deletes /srv/l"):
         with_script(tmp_path, script)

@@ -22,9 +22,11 @@ def cluster_with(tmp_path, monkeypatch):
     """Return a cluster with these views by broker, whose admin clients see a full ISR."""
     monkeypatch.setattr("harness.cluster.protocol.admin.AdminClient", lambda *_, **__: None)
     responses = {
-        "addresses": dict.fromkeys((1, 2), ("127.0.0.1", 1)), "broker_ids": {1, 2},
-        "broker_config": {}, "partitions": view(1, 2),
-    }  # fmt: skip
+        "addresses": dict.fromkeys((1, 2), ("127.0.0.1", 1)),
+        "broker_ids": {1, 2},
+        "broker_config": {},
+        "partitions": view(1, 2),
+    }
     for name, response in responses.items():
         monkeypatch.setattr(Admin, name, lambda *_, response=response, **__: response)
 

@@ -133,9 +133,10 @@ def test_only_a_client_with_the_user_s_certificate_can_act_with_it(folder):
 
 
 @pytest.mark.parametrize(
-    ("text", "key"), [(JAVA, "ssl.truststore.location"), (LIBRDKAFKA, "ssl.ca.location")],
+    ("text", "key"),
+    [(JAVA, "ssl.truststore.location"), (LIBRDKAFKA, "ssl.ca.location")],
     ids=["java", "librdkafka"],
-)  # fmt: skip
+)
 def test_the_properties_keep_their_dialect_and_get_the_other_authority(folder, text, key):
     text = f"security.protocol=SASL_SSL\nlinger.ms=7{text}"
     access, authority = access_with(folder, text), (folder / "stranger-ca.pem").read_text()
@@ -160,9 +161,11 @@ def test_the_password_is_only_in_the_variables_that_are_not_stored(folder, text,
 
     assert HUSH not in repr(stored)
     assert given == stored | {
-        "KAFKA_SECURITY_PROTOCOL": "SASL_SSL", "KAFKA_SASL_MECHANISM": "PLAIN",
-        "KAFKA_SASL_USERNAME": "alice", "KAFKA_SASL_PASSWORD": HUSH,
-    }  # fmt: skip
+        "KAFKA_SECURITY_PROTOCOL": "SASL_SSL",
+        "KAFKA_SASL_MECHANISM": "PLAIN",
+        "KAFKA_SASL_USERNAME": "alice",
+        "KAFKA_SASL_PASSWORD": HUSH,
+    }
     assert masks._names == {HUSH: "KAFKA_SASL_PASSWORD"}
 
 

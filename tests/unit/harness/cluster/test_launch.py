@@ -167,8 +167,10 @@ def test_the_gc_logs_of_all_jvms_are_kept(tmp_path: Path) -> None:
 
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {
         "replica-states.log": b"",
-        "gc.log": b"third", "gc-1.log": b"first", "gc-2.log": b"second",
-    }  # fmt: skip
+        "gc.log": b"third",
+        "gc-1.log": b"first",
+        "gc-2.log": b"second",
+    }
 
 
 def test_gc_logs_that_are_named_after_pids_are_kept_in_the_order_of_the_jvms(
@@ -188,8 +190,9 @@ def test_gc_logs_that_are_named_after_pids_are_kept_in_the_order_of_the_jvms(
 
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {
         "replica-states.log": b"",
-        "gc-1.log": b"first", "gc.log": b"present",
-    }  # fmt: skip
+        "gc-1.log": b"first",
+        "gc.log": b"present",
+    }
 
 
 def test_container_logs_are_fetched_only_where_there_is_no_log_file(tmp_path: Path) -> None:

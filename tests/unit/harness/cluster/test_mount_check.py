@@ -36,9 +36,12 @@ def bind(source, target="/data", *, writable=True):
 def storage(*mounts, labels=LABELS, **host):
     named = [{"Source": each["Mountpoint"].rpartition("/")[2]} for each in VOLUMES]
     container = {
-        "Id": "abc", "Name": "/kafka-1", "Config": {"Labels": labels},
-        "HostConfig": {"Mounts": named, **host}, "Mounts": mounts,
-    }  # fmt: skip
+        "Id": "abc",
+        "Name": "/kafka-1",
+        "Config": {"Labels": labels},
+        "HostConfig": {"Mounts": named, **host},
+        "Mounts": mounts,
+    }
     return RunStorage(labels=LABELS, containers=[container], volumes=VOLUMES)
 
 

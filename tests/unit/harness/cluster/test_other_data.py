@@ -192,8 +192,9 @@ def test_the_metadata_log_keeps_its_offsets_and_the_runs_partitions(tmp_path):
     log = furthest(read_metadata_logs(tmp_path / "run"))
     assert (others, log.end) == ({"salaries"}, (1, 5))
     assert [(each.topic, each.isr) for each in log.changes] == [
-        ("orders", (1, 2, 3)), ("orders", (1, 3)),
-    ]  # fmt: skip
+        ("orders", (1, 2, 3)),
+        ("orders", (1, 3)),
+    ]
     assert written(tmp_path / "run/a") == written(tmp_path / "run/b")
     for text in (b"salaries", b"User:ada", b"id of that topic"):
         assert text not in written(tmp_path / "run")
@@ -231,5 +232,8 @@ def test_only_the_transactions_of_the_runs_topics_are_kept(tmp_path):
 
     content = written(tmp_path / "run")
     assert [text in content for text in (b"empty", b"orders", b"theirs", b"salaries")] == [
-        True, True, False, False,
-    ]  # fmt: skip
+        True,
+        True,
+        False,
+        False,
+    ]

@@ -110,9 +110,13 @@ def test_where_a_count_is_not_known_nothing_is_reported(
 @pytest.mark.parametrize(("time_ns", "kind"), [(1, "damaged"), (3, None)])
 def test_an_earlier_fault_that_may_change_bytes_is_reported(tmp_path, time_ns, kind) -> None:
     fault = {
-        "id": "1", "event": "decided", "time_ns": time_ns, "fault": "any", "victims": [1],
+        "id": "1",
+        "event": "decided",
+        "time_ns": time_ns,
+        "fault": "any",
+        "victims": [1],
         "traits": {"damages_data": True},
-    }  # fmt: skip
+    }
 
     (row,) = read(tmp_path, [broker(1, 7, 0)], [broker(1, 7, 1)], faults=[fault])
 

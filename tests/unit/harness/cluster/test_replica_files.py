@@ -73,8 +73,11 @@ def copied(tmp_path: Path, agent: TarAgent, **changes: Any) -> dict[str, Any]:
     """Copy one broker's replicas and return the manifest."""
     limit_bytes = changes.pop("limit_bytes", 1 << 30)
     known: dict[str, Any] = {
-        "node_id": 1, "service": "broker-1", "stream": agent.stream, "log_dirs": ("/data",),
-    }  # fmt: skip
+        "node_id": 1,
+        "service": "broker-1",
+        "stream": agent.stream,
+        "log_dirs": ("/data",),
+    }
     source = BrokerDisk(**{**known, **changes})
     copy_replicas([source], TOPICS, tmp_path, limit_bytes=limit_bytes)
     return dict(json.loads((tmp_path / "replicas.json").read_text()))

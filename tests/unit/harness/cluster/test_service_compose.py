@@ -131,10 +131,16 @@ def test_init_writes_a_file_that_is_valid_once_it_is_filled_in(tmp_path, invoke)
 
     text = path.read_text()
     assert yaml.safe_load(text) == {
-        "compose": "shop.yaml", "app-service": "worker", "brokers": 3, "app-input": "orders",
-        "compose-service": ["schema-registry"], "app-record": "FILL_IN", "app-output": "invoices",
-        "app-registry": "schema-registry", "guarantee": "at-least-once",
-    }  # fmt: skip
+        "compose": "shop.yaml",
+        "app-service": "worker",
+        "brokers": 3,
+        "app-input": "orders",
+        "compose-service": ["schema-registry"],
+        "app-record": "FILL_IN",
+        "app-output": "invoices",
+        "app-registry": "schema-registry",
+        "guarantee": "at-least-once",
+    }
     assert "hunter2" not in text
     assert "Replace FILL_IN by the value of app-record" in invoke("run", str(path))[2]
     path.write_text(text := text.replace(": FILL_IN", ": '{id}'").replace("# app-", "app-"))
@@ -150,9 +156,11 @@ def test_init_proposes_a_stage_for_each_service_that_uses_kafka(tmp_path, invoke
         return {"image": "relay", "environment": topics, "depends_on": ["kafka", *awaited]}
 
     services = {
-        "kafka": {"image": "apache/kafka:4.1.0"}, "cache": {"image": "redis"},
-        "ship": service("invoices", "parcels", "bill"), "bill": service("orders", "invoices"),
-    }  # fmt: skip
+        "kafka": {"image": "apache/kafka:4.1.0"},
+        "cache": {"image": "redis"},
+        "ship": service("invoices", "parcels", "bill"),
+        "bill": service("orders", "invoices"),
+    }
     (tmp_path / "shop.yaml").write_text(yaml.safe_dump({"services": services}))
     path = tmp_path / "scenario.yaml"
 

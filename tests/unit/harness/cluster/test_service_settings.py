@@ -88,12 +88,20 @@ def test_a_secured_listener_matters_only_to_services_that_start(tmp_path):
 @pytest.mark.parametrize(
     ("text", "is_host"),
     [
-        ("# db:5432", False), ("a = 1  // see http://db", False), ("<!--\nhost: db\n-->", False),
-        ("/*\n host=db */", False), ("; host=db", False), ("CREATE TABLE db (n int);", False),
-        ("host = db  # the store", True), ("url: jdbc:pg://db/x", True), ("- db:5432", True),
-        ("<host>db</host>", True), ("host: ${DB_HOST:db}", True), ("psql -h db", True),
+        ("# db:5432", False),
+        ("a = 1  // see http://db", False),
+        ("<!--\nhost: db\n-->", False),
+        ("/*\n host=db */", False),
+        ("; host=db", False),
+        ("CREATE TABLE db (n int);", False),
+        ("host = db  # the store", True),
+        ("url: jdbc:pg://db/x", True),
+        ("- db:5432", True),
+        ("<host>db</host>", True),
+        ("host: ${DB_HOST:db}", True),
+        ("psql -h db", True),
     ],
-)  # fmt: skip
+)
 def test_comments_and_prose_in_a_file_name_no_host(text, is_host):
     document = {"configs": {"c": {"content": text}}}
 
@@ -104,9 +112,12 @@ def test_comments_and_prose_in_a_file_name_no_host(text, is_host):
 
 def test_a_host_behind_the_gate_is_reported(tmp_path):
     variables = {
-        "DB": "pg://u:p@host.docker.internal/x", "API_URL": "https://a.invalid/x", "V": "1.2",
-        "KAFKA_BROKERS": "host.docker.internal:9092", "OWN_URL": "http://127.0.0.1:1",
-    }  # fmt: skip
+        "DB": "pg://u:p@host.docker.internal/x",
+        "API_URL": "https://a.invalid/x",
+        "V": "1.2",
+        "KAFKA_BROKERS": "host.docker.internal:9092",
+        "OWN_URL": "http://127.0.0.1:1",
+    }
 
     changes = " ".join(planned_changes(replaced(tmp_path, KAFKA, environment=variables)))
 
@@ -134,9 +145,11 @@ def scenario(folder, **flags):
 
 def test_the_service_of_a_dump_starts_and_that_of_the_endpoint_does_not(tmp_path):
     own = scenario(
-        tmp_path, app_dump="docker compose exec -T db dump", app_endpoint="mail:80",
+        tmp_path,
+        app_dump="docker compose exec -T db dump",
+        app_endpoint="mail:80",
         compose_service=["mail"],
-    )  # fmt: skip
+    )
 
     assert sorted(read_compose_cluster(cluster_to_start(own)).other_services) == ["app", "db"]
 
@@ -156,13 +169,19 @@ def test_a_call_of_what_does_not_start_is_rejected(tmp_path, flags, message):
 
 def test_init_marks_its_guesses_and_shows_the_other_topics(tmp_path):
     variables = {
-        "ORDERS_TOPIC": "orders", "CHECK_IN_TOPIC": "check-ins", "CONSUMER_DLQ_TOPIC": "dead",
-        "TOPIC_OUT": "bills", "SEARCH": "http://search:9200", "REGISTRY": "http://bus:8081",
-    }  # fmt: skip
+        "ORDERS_TOPIC": "orders",
+        "CHECK_IN_TOPIC": "check-ins",
+        "CONSUMER_DLQ_TOPIC": "dead",
+        "TOPIC_OUT": "bills",
+        "SEARCH": "http://search:9200",
+        "REGISTRY": "http://bus:8081",
+    }
     services = {
-        "bus": PANDA, "search": {"image": "elasticsearch:8"}, "reader": {"image": "r"},
+        "bus": PANDA,
+        "search": {"image": "elasticsearch:8"},
+        "reader": {"image": "r"},
         "metrics": {"image": "m", "command": "--target reader:80"},
-    }  # fmt: skip
+    }
     path = write(tmp_path, services, environment=variables, depends_on=["metrics"])
 
     text = compose_scenario([path], ["app"], tmp_path / "s.yaml")

@@ -22,9 +22,12 @@ def start(line_of, *, ready_after_s, load=1.0):
         return now[0]
 
     start_wait.await_start(
-        lambda: now[0] >= ready_after_s, "the brokers", lambda: [line_of(now[0]).encode()],
-        clock_s, lambda: load * os.cpu_count(),
-    )  # fmt: skip
+        lambda: now[0] >= ready_after_s,
+        "the brokers",
+        lambda: [line_of(now[0]).encode()],
+        clock_s,
+        lambda: load * os.cpu_count(),
+    )
 
 
 def retry(now_s):

@@ -148,9 +148,13 @@ def arranged(found: Document) -> tuple[Topology, Document, list[str]]:
     images = {node.service: IMAGE for node in file.nodes}
     notes: list[str] = []
     done = adapt_compose_file(
-        file, images, labels=LABELS, agent_image="agent-image", say=notes.append,
+        file,
+        images,
+        labels=LABELS,
+        agent_image="agent-image",
+        say=notes.append,
         make_copies=lambda sources: {s: Copy(volume=f"of-{s.name}", root="/v") for s in sources},
-    )  # fmt: skip
+    )
     assert found == before, "what was read stays as it is"
     changed: Document = read_yaml(done.compose)
     return done, changed, notes
@@ -167,9 +171,10 @@ def test_brokers_are_found_by_the_usual_names(name: str) -> None:
 
 def test_labels_come_before_names() -> None:
     found = document(
-        kafka_1=service(1), east=service(2, labels={"kafka-chaos.broker": "7"}),
+        kafka_1=service(1),
+        east=service(2, labels={"kafka-chaos.broker": "7"}),
         quorum=service(3, labels={"kafka-chaos.controller": "100"}),
-    )  # fmt: skip
+    )
 
     nodes = find_nodes(found)
 
@@ -220,9 +225,11 @@ def test_zookeeper_gets_a_port_an_id_and_the_brokers_chroot() -> None:
 def test_an_ensemble_is_queried_on_its_published_ports() -> None:
     ports = [{"target": 2181, "published": "12181"}]
     found = document(
-        kafka_1=old(1), zoo1={"image": "zk", "ports": ports}, zk_2=keeper(),
+        kafka_1=old(1),
+        zoo1={"image": "zk", "ports": ports},
+        zk_2=keeper(),
         one=keeper(labels={"kafka-chaos.zookeeper": "", "kafka-chaos.client-port": "2190"}),
-    )  # fmt: skip
+    )
     environment = found["services"]["kafka-1"]["environment"]
     environment["KAFKA_ZOOKEEPER_CONNECT"] = "one:2190"
     labelled = find_nodes(found)
@@ -275,14 +282,21 @@ def test_of_several_ports_the_one_that_is_advertised_here_is_for_clients() -> No
             "labelled kafka-chaos.client-port=1234",
         ),
         (
-            document(kafka_1=service(1, environment={}, ports=[
-                {"target": 9999, "published": "9999"}, {"target": 9998, "published": "9998"},
-            ])),
+            document(
+                kafka_1=service(
+                    1,
+                    environment={},
+                    ports=[
+                        {"target": 9999, "published": "9999"},
+                        {"target": 9998, "published": "9998"},
+                    ],
+                )
+            ),
             "publishes several ports",
         ),
         (document(**{f"kafka_{n}": service(n) for n in range(1, 11)}), "the limit is 9"),
     ],
-)  # fmt: skip
+)
 def test_a_file_that_cannot_be_used_is_refused_in_one_sentence(
     found: Document, sentence: str
 ) -> None:
@@ -340,13 +354,17 @@ def test_flags_are_appended_to_those_of_the_image_and_service() -> None:
 
 def test_the_project_never_shares_anything_with_the_users_own() -> None:
     found = document(
-        kafka_1=service(1, container_name="fixed", volumes=[
-            {"type": "bind", "source": "/home/me/data", "target": "/data"},
-            {"type": "volume", "source": "data", "target": "/else"},
-        ]),
+        kafka_1=service(
+            1,
+            container_name="fixed",
+            volumes=[
+                {"type": "bind", "source": "/home/me/data", "target": "/data"},
+                {"type": "volume", "source": "data", "target": "/else"},
+            ],
+        ),
         kafka_2=service(2, volumes=[{"type": "volume", "source": "kept", "target": "/data/kafka"}]),
         ui={"image": "ui", "volumes": [{"type": "bind", "source": "/a", "target": "/data"}]},
-    )  # fmt: skip
+    )
     found["volumes"]["kept"] = {"name": "kept", "external": True}
     found["networks"]["outside"] = {"name": "outside", "external": True}
 
@@ -447,9 +465,14 @@ def test_a_collision_names_the_resource_in_use(words: str, what: str) -> None:
 
 def test_environment_variables_become_properties_by_the_images_rule() -> None:
     found = properties_of(
-        {"KAFKA_LOG_DIRS": "/a$$b", "KAFKA_CFG_NODE_ID": "3", "PATH": "/", "KAFKA_A__B___C": "x",
-         "KAFKA_NONE": None}
-    )  # fmt: skip
+        {
+            "KAFKA_LOG_DIRS": "/a$$b",
+            "KAFKA_CFG_NODE_ID": "3",
+            "PATH": "/",
+            "KAFKA_A__B___C": "x",
+            "KAFKA_NONE": None,
+        }
+    )
 
     assert found == {"log.dirs": "/a$b", "node.id": "3", "a_b-c": "x"}
 

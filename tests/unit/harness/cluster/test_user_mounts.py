@@ -44,9 +44,13 @@ def isolated(file):
         }
 
     topology = adapt_compose_file(
-        file, {"kafka-1": {}}, labels=LABELS, agent_image="agent", make_copies=make_copies,
+        file,
+        {"kafka-1": {}},
+        labels=LABELS,
+        agent_image="agent",
+        make_copies=make_copies,
         say=lines.append,
-    )  # fmt: skip
+    )
     return yaml.safe_load(topology.compose), copied, lines[1:]
 
 

@@ -221,8 +221,10 @@ def told(version: str) -> dict[str, str]:
     flags = 'printf "flags=%s\\n" "${java_flags[*]}"'
     done = subprocess.run(
         ["bash", "-euc", f'. "$0"; versions_for "$1"; {lines}{flags}', str(script), version],
-        capture_output=True, text=True, check=True,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=True,
+    )
     return dict(line.split("=", 1) for line in done.stdout.splitlines())
 
 

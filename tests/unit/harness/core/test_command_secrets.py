@@ -193,10 +193,14 @@ def test_an_error_quotes_no_password(invoke):
 @pytest.mark.parametrize(
     "spelling",
     [
-        "a%2Fb%2Bc%20%26d%C3%A9%21", "a%2fb%2bc+%26d%c3%a9!", "a/b%2Bc%20%26d%C3%A9!",
-        r"a\/b+c &d\u00e9!", r"a/b\u002Bc \u0026d\u00E9!", r"a/b+c \u0026dé!",
+        "a%2Fb%2Bc%20%26d%C3%A9%21",
+        "a%2fb%2bc+%26d%c3%a9!",
+        "a/b%2Bc%20%26d%C3%A9!",
+        r"a\/b+c &d\u00e9!",
+        r"a/b\u002Bc \u0026d\u00E9!",
+        r"a/b+c \u0026dé!",
     ],
-)  # fmt: skip
+)
 def test_a_secret_is_masked_whichever_characters_a_library_escapes(spelling):
     masks = Masks()
     masks.add_environment({"OTHER": "something else", "TOKEN": "a/b+c &dé!", "PW": "abc"})
@@ -243,11 +247,16 @@ def test_a_secret_header_is_stored_as_a_placeholder_and_keeps_its_id(name, templ
 @pytest.mark.parametrize(
     "header",
     [
-        "Idempotency-Key=order-{id}", "Partition-Key=customers", "X-Token=t-{uuid}", "Author=tiger",
-        "Reply-To=http://host/?token={id}", "Authorization=", "Session-Id=1",
+        "Idempotency-Key=order-{id}",
+        "Partition-Key=customers",
+        "X-Token=t-{uuid}",
+        "Author=tiger",
+        "Reply-To=http://host/?token={id}",
+        "Authorization=",
+        "Session-Id=1",
         "no template",
     ],
-)  # fmt: skip
+)
 def test_other_headers_are_stored_unchanged(header):
     assert hidden("app_header", [header]) == [header]
 

@@ -62,8 +62,10 @@ def test_a_wait_that_took_most_of_its_limit_says_so(
 
     wait_until(
         lambda: instant_time[0] >= begin + answers_after_s,
-        timeout_s=10, what="an answer", interval_s=1.0,
-    )  # fmt: skip
+        timeout_s=10,
+        what="an answer",
+        interval_s=1.0,
+    )
 
     assert [record.getMessage() for record in caplog.records] == [
         f"waited {waited_s} of at most 10 s for an answer" for waited_s in told

@@ -224,12 +224,16 @@ def test_a_target_that_names_no_group_or_id_has_that_of_the_workload(
 @pytest.mark.parametrize(
     ("workload", "text", "words"),
     [
-        ("send_poll", "coordinator_of", "coordinator_of in --targets needs the run's group, and "
-         "the workload send_poll has none: write coordinator_of.group=…., or choose another"),
+        (
+            "send_poll",
+            "coordinator_of",
+            "coordinator_of in --targets needs the run's group, and "
+            "the workload send_poll has none: write coordinator_of.group=…., or choose another",
+        ),
         ("transactional", "coordinator_of", "the workload transactional has none"),
         ("consumer_group", "transaction_coordinator_of", "the run's transactional id, and"),
     ],
-)  # fmt: skip
+)
 def test_a_target_of_a_group_or_id_that_there_is_not_is_refused(
     workload: str, text: str, words: str
 ) -> None:
@@ -412,9 +416,11 @@ def test_half_of_the_holds_go_by_clients_whichever_limits_are_more(
     cluster: tuple[float, ...], clients: tuple[float, ...]
 ) -> None:
     mix = Mix(
-        faults=(BrokerKill(),), targets=(LeaderOf("orders"),), limits_s=cluster,
+        faults=(BrokerKill(),),
+        targets=(LeaderOf("orders"),),
+        limits_s=cluster,
         client_limits_s=(*clients, 900.0),
-    )  # fmt: skip
+    )
 
     holds = [step.hold_s for seed in range(20) for step in mix.steps(seed, 1000)]
 
@@ -425,9 +431,11 @@ def test_half_of_the_holds_go_by_clients_whichever_limits_are_more(
 
 def test_holds_go_by_the_cluster_alone_where_a_run_is_too_short_for_all_clients() -> None:
     mix = Mix(
-        faults=(BrokerKill(),), targets=(LeaderOf("orders"),), limits_s=(3.0,),
+        faults=(BrokerKill(),),
+        targets=(LeaderOf("orders"),),
+        limits_s=(3.0,),
         client_limits_s=(60.0,),
-    )  # fmt: skip
+    )
 
     assert all(1.5 <= step.hold_s <= 7.5 for seed in range(20) for step in mix.steps(seed, 60))
 
@@ -546,6 +554,12 @@ def test_run_json_lists_the_read_uncommitted_clients() -> None:
     assert told["workload"] == "transactional"
     isolation = {client["process"]: client["isolation"] for client in told["clients"]}
     assert isolation == {
-        0: None, 1: None, 2: "read_committed", 100: "read_committed", 150: "read_uncommitted",
-        200: "read_committed", 300: "read_committed", 301: "read_committed",
-    }  # fmt: skip
+        0: None,
+        1: None,
+        2: "read_committed",
+        100: "read_committed",
+        150: "read_uncommitted",
+        200: "read_committed",
+        300: "read_committed",
+        301: "read_committed",
+    }

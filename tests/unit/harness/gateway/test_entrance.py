@@ -74,9 +74,13 @@ def test_a_record_that_looks_like_an_address_is_unchanged(version):
 
 def test_only_versions_that_the_broker_and_the_gateway_know_are_offered():
     served = {
-        KEYS["Produce"]: (3, 60), KEYS["Fetch"]: (4, 6), KEYS["ShareFetch"]: (0, 1),
-        KEYS["Metadata"]: (50, 60), KEYS["CreateAcls"]: (1, 2), 126: (0, 1),
-    }  # fmt: skip
+        KEYS["Produce"]: (3, 60),
+        KEYS["Fetch"]: (4, 6),
+        KEYS["ShareFetch"]: (0, 1),
+        KEYS["Metadata"]: (50, 60),
+        KEYS["CreateAcls"]: (1, 2),
+        126: (0, 1),
+    }
 
     async def test(client, broker):
         apis = [{"ApiKey": k, "MinVersion": a, "MaxVersion": b} for k, (a, b) in served.items()]

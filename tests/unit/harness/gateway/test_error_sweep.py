@@ -175,9 +175,17 @@ def test_an_error_keeps_its_place_among_pipelined_responses(front):
 
 def test_the_table_has_known_codes_and_conditions():
     facts = {
-        "acks_all", "idempotent", "transactional", "plain", "unwritten", "classic", "static",
-        "joined", "joining", "stable",
-    }  # fmt: skip
+        "acks_all",
+        "idempotent",
+        "transactional",
+        "plain",
+        "unwritten",
+        "classic",
+        "static",
+        "joined",
+        "joining",
+        "stable",
+    }
     other_names = {"UNKNOWN_SERVER_ERROR": -1, "CORRUPT_MESSAGE": 2, "MESSAGE_TOO_LARGE": 10}
 
     for error in broker_errors():

@@ -118,9 +118,14 @@ def test_only_the_clients_of_this_run_are_not_the_program(client_id):
     routes = ProgramRoutes(own_prefix=client_prefix(run_id))
     rule = Rule(Settings(effect="watch", **routes.senders()))
     own = ClientSettings(
-        run_id=run_id, seed=1, process=3, history="", bootstrap="unused", topic="in",
+        run_id=run_id,
+        seed=1,
+        process=3,
+        history="",
+        bootstrap="unused",
+        topic="in",
         app_formats={"inputs": {}},
-    ).kafka_config("producer")["client.id"]  # fmt: skip
+    ).kafka_config("producer")["client.id"]
 
     assert rule.applies_to("10.0.0.2", client_id)
     assert not rule.applies_to("10.0.0.2", own)

@@ -105,9 +105,12 @@ def test_a_broker_that_reads_nothing_stops_the_proxy_from_reading(front):
 def test_a_held_request_is_delivered_later_and_answered(front, release):
     async def test(bench):
         rule = bench.arm(
-            "hold", api_key=END_TXN, limit=1, ms=1 if release == "delay" else 600_000,
+            "hold",
+            api_key=END_TXN,
+            limit=1,
+            ms=1 if release == "delay" else 600_000,
             until_key=PRODUCE if release == "until" else None,
-        )  # fmt: skip
+        )
         reader, _ = await bench.connect(request(END_TXN, 1), request(PRODUCE, 99))
         assert await is_reset(reader)
         reader, _ = await bench.connect(request(END_TXN, 2), request(PRODUCE, 3))

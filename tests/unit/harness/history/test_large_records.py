@@ -36,9 +36,15 @@ def observer(folder, **given):
     (folder / "history" / "raw").mkdir(parents=True)
     history = str(folder / "history" / "raw" / "process-1.arrows")
     return ObserverSettings(
-        run_id=SAMPLE_RUN, seed=1, bootstrap="", process=1, history=history, topic="", stall_s=1,
+        run_id=SAMPLE_RUN,
+        seed=1,
+        bootstrap="",
+        process=1,
+        history=history,
+        topic="",
+        stall_s=1,
         **given,
-    )  # fmt: skip
+    )
 
 
 def table_in(folder):

@@ -24,8 +24,11 @@ def say(program: str, *, own_session: bool, prefix=()) -> str:
     done = subprocess.run(
         [*prefix, sys.executable, "-c", program],
         start_new_session=own_session,
-        capture_output=True, text=True, timeout=120, check=True,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=True,
+    )
     return done.stdout.strip()
 
 

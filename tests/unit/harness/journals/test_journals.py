@@ -23,9 +23,14 @@ def test_appended_records_are_read_back_unchanged(tmp_path):
 
     assert SAMPLES.read(tmp_path) == [CLOCK, mark]
     assert json.loads((tmp_path / "samples.jsonl").read_text().splitlines()[1]) == {
-        "sample": "high-watermark", "asked_ns": 1, "answered_ns": 2, "topic": "t", "partition": 0,
-        "offset": 7, "leader_epoch": None,
-    }  # fmt: skip
+        "sample": "high-watermark",
+        "asked_ns": 1,
+        "answered_ns": 2,
+        "topic": "t",
+        "partition": 0,
+        "offset": 7,
+        "leader_epoch": None,
+    }
 
 
 def test_an_optional_key_is_written_only_with_the_key_that_it_belongs_to():

@@ -20,49 +20,97 @@ from harness.journals.verdict import (
 )
 
 LOST = ViolationExample(
-    topic="orders", partition=0, offset=41, value=7 << 40 | 9, process=3, time_ns=12_000_000_000,
-    kind=None, detail={"lost_by": "broker 1 lost the lead of orders-0"},
-)  # fmt: skip
+    topic="orders",
+    partition=0,
+    offset=41,
+    value=7 << 40 | 9,
+    process=3,
+    time_ns=12_000_000_000,
+    kind=None,
+    detail={"lost_by": "broker 1 lost the lead of orders-0"},
+)
 UNPLACED = ViolationExample(
-    topic=None, partition=None, offset=None, value=None, process=None, time_ns=None,
-    kind="unexplained", detail={},
-)  # fmt: skip
+    topic=None,
+    partition=None,
+    offset=None,
+    value=None,
+    process=None,
+    time_ns=None,
+    kind="unexplained",
+    detail={},
+)
 
 
 def whole_report() -> Report:
     """Return a report in which no field is left at its default."""
     return Report(
-        run="a-run", scenario="mixed", seed=None, kafka="4.3.1", verdict=Verdict.INVALID,
+        run="a-run",
+        scenario="mixed",
+        seed=None,
+        kafka="4.3.1",
+        verdict=Verdict.INVALID,
         reasons=("It lost records.", "A fault was not felt."),
         anomalies={
             "lost-write": AnomalyFinding(
-                count=2, permitted=False, why="acks=all", kinds={"": 1, "unexplained": 1},
-                examples=(LOST, UNPLACED), severity=1, phrase="were lost", means="It is gone.",
-                permits="", first_ns=1, last_ns=2, undecided=False, forbidden_kinds=("",),
+                count=2,
+                permitted=False,
+                why="acks=all",
+                kinds={"": 1, "unexplained": 1},
+                examples=(LOST, UNPLACED),
+                severity=1,
+                phrase="were lost",
+                means="It is gone.",
+                permits="",
+                first_ns=1,
+                last_ns=2,
+                undecided=False,
+                forbidden_kinds=("",),
             ),
             "duplicate": AnomalyFinding(
-                count=1, permitted=True, why="acks=1", kinds={"": 1}, examples=(), undecided=True,
+                count=1,
+                permitted=True,
+                why="acks=1",
+                kinds={"": 1},
+                examples=(),
+                undecided=True,
             ),
         },
         counts=Counts(sends=9, acked=8, failed=1, indeterminate=2, reserved=3, read=7, final=6),
         faults=(
             VerifiedFault(
-                id="1", name="power_loss", target="leader", victims=(1, 2), injected_at_s=3.0,
-                healed_at_s=9.5, proven=True, evidence={"inject": {"seen": [1]}},
-                destroys_data=True, felt="felt", signs=("broker 1 lost the lead",),
+                id="1",
+                name="power_loss",
+                target="leader",
+                victims=(1, 2),
+                injected_at_s=3.0,
+                healed_at_s=9.5,
+                proven=True,
+                evidence={"inject": {"seen": [1]}},
+                destroys_data=True,
+                felt="felt",
+                signs=("broker 1 lost the lead",),
             ),
             VerifiedFault(
-                id="2", name="gc_pause", target="any", victims=(), injected_at_s=None,
-                healed_at_s=None, proven=False, error="nobody was there",
+                id="2",
+                name="gc_pause",
+                target="any",
+                victims=(),
+                injected_at_s=None,
+                healed_at_s=None,
+                proven=False,
+                error="nobody was there",
             ),
         ),
-        checkers={"lost-write": "ran"}, timing_s={"start": 8.0, "verify": 7.5},
+        checkers={"lost-write": "ran"},
+        timing_s={"start": 8.0, "verify": 7.5},
         adequacy={"readers-read": {"state": "held", "reasons": [], "figures": {"share": 1.0}}},
-        replicas={"compared": True}, timeline={"faults": {"1": {"shrink_s": 1.5}}},
-        liveness={"widest": {"gap_s": 12.5}}, group={"name": "g", "of another release": 1},
+        replicas={"compared": True},
+        timeline={"faults": {"1": {"shrink_s": 1.5}}},
+        liveness={"widest": {"gap_s": 12.5}},
+        group={"name": "g", "of another release": 1},
         metrics={"info-txn-causes": {"distinct": 0, "causes": []}},
         situations={"leader-lost-by-crash": {"count": 1, "faults": ["1"], "first_s": 3.1}},
-    )  # fmt: skip
+    )
 
 
 def test_a_report_that_was_written_is_read_as_it_was() -> None:

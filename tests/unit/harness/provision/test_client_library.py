@@ -39,10 +39,13 @@ def test_a_library_is_written_as_it_is_read() -> None:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("librdkafka:2.13.0", False), ("java:3.9.1", False), ("java:4.0.0", True),
-        ("java:4.3.1", True), ("command:mine --new", False),
+        ("librdkafka:2.13.0", False),
+        ("java:3.9.1", False),
+        ("java:4.0.0", True),
+        ("java:4.3.1", True),
+        ("command:mine --new", False),
     ],
-)  # fmt: skip
+)
 def test_the_java_client_renews_the_epoch_of_each_transaction_since_4_0(
     text: str, expected: bool
 ) -> None:
@@ -194,10 +197,16 @@ def context(tmp_path: Path) -> Iterator[RunContext]:
     progress, access = Progress(), Access("nowhere")
     made = RunContext(
         cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
-        run_dir=run_dir, run_id="0" * 16, seed=7, topics=(), progress=progress,
-        phase=Phases(run_dir, progress), stop=threading.Event(),
-        client=LIBRARY, runtime=ClientRuntime(packages=tmp_path / "packages"),
-    )  # fmt: skip
+        run_dir=run_dir,
+        run_id="0" * 16,
+        seed=7,
+        topics=(),
+        progress=progress,
+        phase=Phases(run_dir, progress),
+        stop=threading.Event(),
+        client=LIBRARY,
+        runtime=ClientRuntime(packages=tmp_path / "packages"),
+    )
     yield made
     for client in made.clients:
         client.kill()
@@ -205,9 +214,11 @@ def context(tmp_path: Path) -> Iterator[RunContext]:
 
 def speaking(process: int, *lines: dict[str, Any], stays: bool = True) -> ClientSpec:
     return ClientSpec(
-        process=process, role="producer", module="tests.unit.speaking_client",
+        process=process,
+        role="producer",
+        module="tests.unit.speaking_client",
         settings={"lines": lines, "stays": stays},
-    )  # fmt: skip
+    )
 
 
 def test_clients_find_the_library_first_and_what_they_run_is_written_down(

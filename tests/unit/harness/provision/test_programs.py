@@ -47,9 +47,13 @@ def test_a_program_that_takes_too_long_is_killed_with_its_children(tmp_path: Pat
 
 def test_compose_is_killed_at_its_timeout(tmp_path: Path) -> None:
     compose = Compose(
-        tmp_path, compose_file_name="compose.yaml", pull=False, wait=False, limit_s=0.3,
+        tmp_path,
+        compose_file_name="compose.yaml",
+        pull=False,
+        wait=False,
+        limit_s=0.3,
         docker_command_path=str(slow_program(tmp_path)),
-    )  # fmt: skip
+    )
 
     with pytest.raises(ClusterBroken, match="up --detach` did not finish within"):
         compose.start()

@@ -140,9 +140,18 @@ def test_a_short_duration_begins_with_one_case_of_each_family():
 
 
 def run_cases(
-    *, profile=PLAIN, confirmed=None, once=(), recovers=True, missing=0, change=None, healed=(),
-    board=None, lane=0, **settings,
-):  # fmt: skip
+    *,
+    profile=PLAIN,
+    confirmed=None,
+    once=(),
+    recovers=True,
+    missing=0,
+    change=None,
+    healed=(),
+    board=None,
+    lane=0,
+    **settings,
+):
     """Return the journal's lines, the console's and the actions, given which faults are confirmed.
 
     The program keeps sending each request, except for those in `once`. `change` gets the session.
@@ -150,13 +159,19 @@ def run_cases(
     """
     scenario, answers = scenario_of(FLAGS | settings), iter(confirmed or [True] * 99)
     app = MagicMock(
-        stop=threading.Event(), startup_s=1, commit_s=1, measured_commit_s=1,
+        stop=threading.Event(),
+        startup_s=1,
+        commit_s=1,
+        measured_commit_s=1,
         traffic=lambda: Traffic(profile=profile),
-        regular_apis=[api for api in profile.apis if api not in once], dependencies=lambda: ["db"],
-        recovery=Mock(hangs=[], boundary_ns=0), membership=Membership, clients=Mock(dump={}),
+        regular_apis=[api for api in profile.apis if api not in once],
+        dependencies=lambda: ["db"],
+        recovery=Mock(hangs=[], boundary_ns=0),
+        membership=Membership,
+        clients=Mock(dump={}),
         instances=Mock(crashes=0, since_start_s=lambda: 60),
         ledger=Mock(oddities=Counter(), read_from_start=set()),
-    )  # fmt: skip
+    )
     app.spec, app.stages = scenario.workload.application, [app]
     app.matching.in_attempt = nullcontext
     app.matching.failures = lambda *_: Counter({("app-missing", ""): missing})
@@ -222,11 +237,12 @@ SPRING = replace(PLAIN, apis=(*PLAIN.apis, "TxnOffsetCommit", "EndTxn"))
         ("kill-before-produce", {"change": commits_every(30)}, ("not reached", "1", "2", "3")),
         ("kill-before-produce", {"change": commits_every(None)}, ("not reached",)),
         (
-            "kill-after-commit", {"change": commits_every(None), "once": ["OffsetCommit"]},
+            "kill-after-commit",
+            {"change": commits_every(None), "once": ["OffsetCommit"]},
             ("not reached",),
         ),
     ],
-)  # fmt: skip
+)
 def test_a_case_is_reached_only_with_evidence(case, given, expected):
     assert tried(case, **given) == [expected]
 
@@ -276,9 +292,11 @@ def test_the_cases_after_a_program_has_stopped_are_not_reached():
 @pytest.mark.parametrize(("fail_fast", "second"), [(None, "reached"), (True, "not tried")])
 def test_a_suspected_failure_is_printed_at_once_with_its_advice(fail_fast, second):
     lines, console, _ = run_cases(
-        app_cases="kill-before-produce,sigterm", missing=3, fail_fast=fail_fast,
+        app_cases="kill-before-produce,sigterm",
+        missing=3,
+        fail_fast=fail_fast,
         app_stuck_after="1ms",
-    )  # fmt: skip
+    )
 
     assert console[0] == "case 1 of 2: kill-before-produce · under 1 min of cases left"
     assert "probably failed (unconfirmed); inputs missing so far: 3" in console[1]
@@ -313,9 +331,12 @@ def custom_case(monkeypatch):
     monkeypatch.setattr(CASES, "_entries", dict(CASES._entries))
     advice = kafka_chaos.Advice(anomaly="app-missing", cause="It gives up.", fix="Retry.")
     kafka_chaos.register_case(
-        "input-leader-killed", "the leader of the input was killed", kafka_chaos.BrokerKill(),
-        target=kafka_chaos.LeaderOf("orders", 0), advice=[advice],
-    )  # fmt: skip
+        "input-leader-killed",
+        "the leader of the input was killed",
+        kafka_chaos.BrokerKill(),
+        target=kafka_chaos.LeaderOf("orders", 0),
+        advice=[advice],
+    )
 
 
 @pytest.mark.usefixtures("custom_case")
@@ -517,9 +538,12 @@ def test_a_burst_is_real_only_where_kafka_can_move_leaders(kafka, is_imitated):
 )
 def test_an_imitated_leader_must_be_deposed_while_it_can_lose_a_write(details, outcome):
     (line,), *_ = run_cases(
-        app_cases="leader-deposed", brokers=1, replication_factor=1, min_isr=1,
+        app_cases="leader-deposed",
+        brokers=1,
+        replication_factor=1,
+        min_isr=1,
         healed={"is_deposed": True, "has_written": True} | details,
-    )  # fmt: skip
+    )
 
     assert (line.outcome, line.is_imitated) == (outcome, True)
 
@@ -616,11 +640,19 @@ def test_lanes_are_refused_where_copies_would_share_something(settings, message)
 @pytest.mark.parametrize(
     ("settings", "kept"),
     [
-        ({}, {"leader-deposed", "group-coordinator-killed", "txn-coordinator-killed",
-              "rolling-restart", "burst"}),
+        (
+            {},
+            {
+                "leader-deposed",
+                "group-coordinator-killed",
+                "txn-coordinator-killed",
+                "rolling-restart",
+                "burst",
+            },
+        ),
         ({"brokers": 1, "replication_factor": 1, "min_isr": 1}, set()),
     ],
-)  # fmt: skip
+)
 def test_the_run_keeps_the_real_faults_on_brokers(settings, kept):
     scenario = scenario_of(FLAGS | {"app_lanes": "auto"} | settings)
     lanes = Lanes(scenario=scenario, spec=scenario.workload.application, context=None, run_of=None)

@@ -157,19 +157,27 @@ def recovered(monkeypatch, is_working, *, exits_every_s=math.inf, can_judge=True
 
     run = Simulation(monkeypatch, settings.pop("program", program), **settings)
     instances = SimpleNamespace(
-        unexpected_exits=[], exited_s=0, restart=lambda **_: restarts.append(run.now_s - fault_s),
+        unexpected_exits=[],
+        exited_s=0,
+        restart=lambda **_: restarts.append(run.now_s - fault_s),
         since_start_s=lambda: (run.now_s + 600) % exits_every_s,
-    )  # fmt: skip
+    )
     app = SimpleNamespace(
         spec=run.spec, stop=run, startup_s=2, traffic=lambda: Traffic(profile=AppProfile())
     )
     hangs = []
     recovery = Recovery(
-        app=app, instances=instances, ledger=run.ledger, throttle=run.throttle,
-        rhythm=CommitRhythm(), can_judge=lambda _: can_judge, record=hangs.append,
-        members=MemberWatch(list, list, int, 1, bool), say=lambda _: None,
+        app=app,
+        instances=instances,
+        ledger=run.ledger,
+        throttle=run.throttle,
+        rhythm=CommitRhythm(),
+        can_judge=lambda _: can_judge,
+        record=hangs.append,
+        members=MemberWatch(list, list, int, 1, bool),
+        say=lambda _: None,
         clients=SimpleNamespace(replaced_ns=0, confirm_silence=lambda: {} if is_read else None),
-    )  # fmt: skip
+    )
     run.wait(fault_s - 1)
     has_recovered = recovery.catch_up((fault_s + 1) * 10**9)
     assert len(hangs) == len(restarts) == len(recovery.hangs)
@@ -185,7 +193,9 @@ def after_a_restart(_since_s, restarts, _value):
     [
         pytest.param(after_a_restart, {}, (True, [90]), id="it hangs"),
         pytest.param(
-            lambda _, restarts, value: restarts or key_of(value) % 2, {}, (True, [90]),
+            lambda _, restarts, value: restarts or key_of(value) % 2,
+            {},
+            (True, [90]),
             id="one instance hangs",
         ),
         pytest.param(lambda since_s, *_: since_s > 80, {}, (True, []), id="it backs off"),
@@ -193,12 +203,16 @@ def after_a_restart(_since_s, restarts, _value):
         nightly(pytest.param(lambda *_: False, {}, (False, [90]), id="a restart does not help")),
         pytest.param(lambda *_: False, {"exits_every_s": 2}, (False, []), id="it keeps exiting"),
         pytest.param(after_a_restart, {"can_judge": False}, (False, []), id="the dump fails"),
-        nightly(pytest.param(
-            after_a_restart, {"is_read": False, "stuck_after_s": 5}, (False, []),
-            id="the observer is behind the logs",
-        )),
+        nightly(
+            pytest.param(
+                after_a_restart,
+                {"is_read": False, "stuck_after_s": 5},
+                (False, []),
+                id="the observer is behind the logs",
+            )
+        ),
     ],
-)  # fmt: skip
+)
 def test_a_program_is_restarted_only_if_it_stays_up_and_does_no_work(
     monkeypatch, is_working, settings, expected
 ):

@@ -137,18 +137,28 @@ class Watch(ResultWatch):
         folder = SimpleNamespace(resolve=lambda: "run")
         super().__init__(
             app=SimpleNamespace(
-                spec=spec(**settings), stop=clock, pause_inputs=self._pause,
+                spec=spec(**settings),
+                stop=clock,
+                pause_inputs=self._pause,
                 acknowledged_inputs=self._acknowledged,
             ),
             context=SimpleNamespace(
-                stop=clock, cluster=cluster, topics=(), note_failures=lambda: False,
-                run_dir=SimpleNamespace(path=folder), progress=SimpleNamespace(say=str),
+                stop=clock,
+                cluster=cluster,
+                topics=(),
+                note_failures=lambda: False,
+                run_dir=SimpleNamespace(path=folder),
+                progress=SimpleNamespace(say=str),
             ),
-            formats=AppFormats(), ledger=ProgressLedger(spec()), endpoint=None, dump_problem=str,
+            formats=AppFormats(),
+            ledger=ProgressLedger(spec()),
+            endpoint=None,
+            dump_problem=str,
             recovery=SimpleNamespace(restart=self.restarts.append, restart_s=lambda: 0),
-            record=self.journal.append, throttle=None,
+            record=self.journal.append,
+            throttle=None,
             _comparer=SimpleNamespace(compare=lambda *_: result_at(clock.now_s - begin_s)),
-        )  # fmt: skip
+        )
         self._read = lambda _: problem_at(clock.now_s - begin_s)
         cut = {"ends": {}, "key": "text", "window": "", "value": "text", "fields": {}}
         table = SimpleNamespace(cut=lambda: TableCut(rows=int(clock.now_s * 10), **cut), keep=str)

@@ -8,9 +8,12 @@ from harness.run.app.other_topics import OtherTopics
 
 def test_a_readable_topic_is_not_searched_for_inputs():
     spec = AppSpec(
-        command="billing", input="orders", outputs=("invoices",), partitions=3,
+        command="billing",
+        input="orders",
+        outputs=("invoices",),
+        partitions=3,
         readable_topics=("rates",),
-    )  # fmt: skip
+    )
     partitions = {(topic, 0): SimpleNamespace(replicas=[1]) for topic in ("orders", "rates")}
     # It has no method that could read a topic.
     admin = SimpleNamespace(partitions=lambda **_: partitions)

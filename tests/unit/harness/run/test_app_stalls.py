@@ -63,19 +63,32 @@ class Session:
         run = self.stop = Simulation(monkeypatch, program, **settings)
         self.spec, self.ledger, self.startup_s = run.spec, run.ledger, 1
         self.instances = SimpleNamespace(
-            unexpected_exits=[], exited_s=0, signalled_ns=0, restart=lambda **_: None,
+            unexpected_exits=[],
+            exited_s=0,
+            signalled_ns=0,
+            restart=lambda **_: None,
             since_start_s=lambda: 600,
-        )  # fmt: skip
+        )
         self._members = MemberWatch(
-            lambda _: "wxyz" if self.journal else members(run.now_s), lambda: [group],
-            lambda: joined, 2, lambda: is_silent,
-        )  # fmt: skip
+            lambda _: "wxyz" if self.journal else members(run.now_s),
+            lambda: [group],
+            lambda: joined,
+            2,
+            lambda: is_silent,
+        )
         self.recovery = Recovery(
-            app=self, instances=self.instances, ledger=run.ledger, throttle=run.throttle,
-            rhythm=self._commits.rhythm, can_judge=lambda _: True, record=self.journal.append,
-            members=self._members, say=lambda _: None, has_baseline=True,
+            app=self,
+            instances=self.instances,
+            ledger=run.ledger,
+            throttle=run.throttle,
+            rhythm=self._commits.rhythm,
+            can_judge=lambda _: True,
+            record=self.journal.append,
+            members=self._members,
+            say=lambda _: None,
+            has_baseline=True,
             clients=SimpleNamespace(replaced_ns=0, confirm_silence=dict),
-        )  # fmt: skip
+        )
         self.await_caught_up = self.recovery.catch_up
         self.await_processing = self.recovery.await_processing
         self._members.begin_baseline([group])
@@ -93,21 +106,34 @@ def stalled(is_stalled):
 
 @pytest.mark.parametrize(
     ("partition_of", "is_stalled", "settings", "hang"),
-    in_gate(1, [
-        pytest.param(by_key, lambda v: by_key(v) == 1, {}, "on a-1 ", id="by key"),
-        pytest.param(in_turn, lambda v: in_turn(v) == 2, {}, "on a-2 ", id="without keys"),
-        pytest.param(
-            by_key, lambda v: by_key(v) == 1, {"spread_inputs": ("in",)}, "on a-1 ",
-            id="with unique keys",
-        ),
-        pytest.param(sticky, lambda v: sticky(v) == 1, {}, "on a-1 ", id="with a sticky producer"),
-        pytest.param(
-            in_turn, lambda v: sequence_of(v) % 4 == 0, {"spread_inputs": ("in",)}, "on some keys ",
-            id="one worker with unique keys",
-        ),
-        pytest.param(in_turn, lambda v: key_of(v) % 5 == 0, {}, "on some keys ", id="one worker"),
-    ]),
-)  # fmt: skip
+    in_gate(
+        1,
+        [
+            pytest.param(by_key, lambda v: by_key(v) == 1, {}, "on a-1 ", id="by key"),
+            pytest.param(in_turn, lambda v: in_turn(v) == 2, {}, "on a-2 ", id="without keys"),
+            pytest.param(
+                by_key,
+                lambda v: by_key(v) == 1,
+                {"spread_inputs": ("in",)},
+                "on a-1 ",
+                id="with unique keys",
+            ),
+            pytest.param(
+                sticky, lambda v: sticky(v) == 1, {}, "on a-1 ", id="with a sticky producer"
+            ),
+            pytest.param(
+                in_turn,
+                lambda v: sequence_of(v) % 4 == 0,
+                {"spread_inputs": ("in",)},
+                "on some keys ",
+                id="one worker with unique keys",
+            ),
+            pytest.param(
+                in_turn, lambda v: key_of(v) % 5 == 0, {}, "on some keys ", id="one worker"
+            ),
+        ],
+    ),
+)
 @pytest.mark.parametrize("wait", ["after a case", "before a random fault"])
 def test_a_stall_is_a_hang_although_every_input_partition_makes_progress(
     monkeypatch, partition_of, is_stalled, settings, hang, wait
@@ -135,17 +161,19 @@ def abandons_a_partition(value):
         pytest.param(by_key, lambda _, at_s: 0 if at_s > FAULT_S + 1 else None, id="it lost some"),
         pytest.param(abandons_a_partition, lambda *_: 0, id="it chooses other partitions"),
         pytest.param(
-            abandons_a_partition, lambda _, at_s: 0 if at_s > FAULT_S + 1 else None,
+            abandons_a_partition,
+            lambda _, at_s: 0 if at_s > FAULT_S + 1 else None,
             id="it chooses other partitions after a loss",
         ),
         pytest.param(
-            abandons_a_partition, lambda v, _: 10 * (sequence_of(v) % 50 == 1),
+            abandons_a_partition,
+            lambda v, _: 10 * (sequence_of(v) % 50 == 1),
             id="it chooses other partitions, and retries some inputs later",
         ),
         pytest.param(sticky, lambda *_: 0, id="it has a sticky producer"),
         pytest.param(sticky, lambda v, _: 60 * (sequence_of(v) % 52 == 1), id="it retries later"),
     ],
-)  # fmt: skip
+)
 def test_a_program_that_keeps_working_is_not_restarted(monkeypatch, partition_of, delay_s):
     app = Session(monkeypatch, partition_of, delay_s)
     app.ledger.note(AppCommits(time_ns=0, group="relay", offsets={0: 2**62, 1: 2**62}))
@@ -166,7 +194,7 @@ def test_a_program_that_keeps_working_is_not_restarted(monkeypatch, partition_of
         pytest.param(lambda at_s, _: at_s % 60 == 2, [], id="they are rare"),
         pytest.param(lambda at_s, _: at_s < 3, [], id="they follow only an assignment"),
     ],
-)  # fmt: skip
+)
 def test_a_program_that_stops_its_regular_commits_has_hung(monkeypatch, commits, hangs):
     app = Session(monkeypatch, by_key, lambda *_: 0, commits=commits)
     app.stop.wait(10)
@@ -199,11 +227,12 @@ def two_threads_leave(at_s):
 @pytest.mark.parametrize(
     ("wait", "members"),
     [
-        ("after a case", one_leaves), ("before a random fault", one_leaves),
+        ("after a case", one_leaves),
+        ("before a random fault", one_leaves),
         ("after a case", with_a_failed_request),
         ("after a case", two_threads_leave),
     ],
-)  # fmt: skip
+)
 def test_an_instance_that_stays_out_of_its_group_has_hung(monkeypatch, wait, members):
     app = Session(monkeypatch, by_key, lambda *_: 0, members=members)
 
@@ -240,9 +269,11 @@ def test_a_group_with_fewer_members_is_not_always_a_hang(monkeypatch, settings):
 def test_inputs_that_are_missing_without_a_fault_too_show_no_stall(monkeypatch):
     monkeypatch.setitem(globals(), "FAULT_S", 0)
     app = Session(
-        monkeypatch, abandons_a_partition, lambda v, _: 300 * (sequence_of(v) % 52 == 1),
+        monkeypatch,
+        abandons_a_partition,
+        lambda v, _: 300 * (sequence_of(v) % 52 == 1),
         spread_inputs=("in",),
-    )  # fmt: skip
+    )
     app.stop.control(count_lost=lambda _: 0)
 
     assert app.await_caught_up(time.monotonic_ns())

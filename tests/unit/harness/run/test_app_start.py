@@ -33,7 +33,7 @@ def ready_after_s(monkeypatch, requests, *, instances=1):
     watch = SimpleNamespace(
         sample=sample,
         reads_of=lambda _: {each: n for each, n in sent().items() if each[0] != "JoinGroup"},
-    )  # fmt: skip
+    )
     spec = AppSpec(input="in", outputs=("out",), partitions=2, instances=instances)
     reads = FirstReads(spec, watch)
     while not reads.is_settled():

@@ -78,9 +78,13 @@ class Simulation:
 
     def finish(self):
         context = SimpleNamespace(
-            stop=self, deadline_s=math.inf, topics=(), report_counts=lambda: None,
-            note_failures=lambda: False, cluster=SimpleNamespace(has_full_isr=lambda _: True),
-        )  # fmt: skip
+            stop=self,
+            deadline_s=math.inf,
+            topics=(),
+            report_counts=lambda: None,
+            note_failures=lambda: False,
+            cluster=SimpleNamespace(has_full_isr=lambda _: True),
+        )
         catch_up = CatchUp(self.spec, self.ledger, self.throttle, context)
         catch_up.await_due()
         self.throttle.lift()
@@ -220,9 +224,12 @@ def probed(monkeypatch, writers, **settings):
         state=lambda n: "paused" if n in frozen else "running",
     )
     app = SimpleNamespace(
-        spec=run.spec, instances=instances, stop=run, processed_since=run.ledger.processed_since,
+        spec=run.spec,
+        instances=instances,
+        stop=run,
+        processed_since=run.ledger.processed_since,
         control=control,
-    )  # fmt: skip
+    )
     return app, run.ledger
 
 

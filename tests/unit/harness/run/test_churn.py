@@ -162,9 +162,12 @@ def test_the_coordinator_confirms_joins_leaves_and_kills(tmp_path: Path) -> None
     context, watch = make(tmp_path)
 
     run(
-        context, watch,
-        Move(at_s=1, kind="join"), Move(at_s=4, kind="leave"), Move(at_s=8, kind="crash"),
-    )  # fmt: skip
+        context,
+        watch,
+        Move(at_s=1, kind="join"),
+        Move(at_s=4, kind="leave"),
+        Move(at_s=8, kind="crash"),
+    )
 
     group = recorded(context)
     assert [move.kind for move in group.moves] == ["join", "join", "join", "leave", "crash"]
@@ -268,8 +271,10 @@ def test_all_members_go_at_once_and_are_seen_to_be_gone_when_others_come(
 
     group = recorded(context)
     assert [(move.id, move.kind) for move in group.moves[2:]] == [
-        ("m3.1", kind), ("m3.2", kind), ("m4", "join"),
-    ]  # fmt: skip
+        ("m3.1", kind),
+        ("m3.2", kind),
+        ("m4", "join"),
+    ]
     assert all(move.seen for move in group.moves)
     assert group.why_not() == []
     assert [client.exit_code for client in context.clients] == [code, code, None]

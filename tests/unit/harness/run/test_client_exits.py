@@ -27,9 +27,14 @@ def context(tmp_path: Path) -> RunContext:
     progress, access = Progress(), Access("nowhere")
     return RunContext(
         cluster=cast(DockerCluster, SimpleNamespace(access=access, client_access=access)),
-        run_dir=run_dir, run_id="0" * 16, seed=7, topics=(), progress=progress,
-        phase=Phases(run_dir, progress), stop=threading.Event(),
-    )  # fmt: skip
+        run_dir=run_dir,
+        run_id="0" * 16,
+        seed=7,
+        topics=(),
+        progress=progress,
+        phase=Phases(run_dir, progress),
+        stop=threading.Event(),
+    )
 
 
 def idle(process: int, **settings: object) -> ClientSpec:

@@ -38,7 +38,7 @@ def test_a_member_that_was_joining_is_removed_only_if_it_is_certainly_dead(
         evictions=SimpleNamespace(
             described_members=described, remove_from=lambda _, ids: removed.update(ids)
         ),
-    )  # fmt: skip
+    )
 
     DeadMembers(app).remove()
 

@@ -76,8 +76,11 @@ def test_a_healing_that_fails_in_any_way_hides_no_other(
     assert len(healed) == 2
     assert injector.active == []
     assert [f"Fault {number}," in str(failed.value) for number in "1234"] == [
-        False, True, False, True,
-    ]  # fmt: skip
+        False,
+        True,
+        False,
+        True,
+    ]
     lines = [json.loads(line) for line in (tmp_path / "faults.jsonl").read_text().splitlines()]
     assert [line["error"] for line in lines if line["event"] == "failed"] == ["heal: no answer"] * 2
 

@@ -522,9 +522,13 @@ def test_a_fault_is_healed_while_the_next_step_waits_for_a_victim(tmp_path: Path
 
     lines = [(line["id"], line["event"]) for line in _journal(tmp_path)]
     assert lines == [
-        ("1", "decided"), ("1", "injected"), ("1", "healed"),
-        ("2", "decided"), ("2", "injected"), ("2", "healed"),
-    ]  # fmt: skip
+        ("1", "decided"),
+        ("1", "injected"),
+        ("1", "healed"),
+        ("2", "decided"),
+        ("2", "injected"),
+        ("2", "healed"),
+    ]
 
 
 def test_a_failed_heal_during_victim_selection_ends_the_run(tmp_path: Path, run: Run) -> None:
@@ -556,9 +560,13 @@ def test_a_link_opens_when_its_ends_can_answer_over_it(tmp_path: Path, run: Run)
 
     lines = [(line["id"], line["event"]) for line in _journal(tmp_path)]
     assert lines == [
-        ("1", "decided"), ("1", "injected"), ("2", "decided"), ("2", "injected"),
-        ("2", "healed"), ("1", "healed"),
-    ]  # fmt: skip
+        ("1", "decided"),
+        ("1", "injected"),
+        ("2", "decided"),
+        ("2", "injected"),
+        ("2", "healed"),
+        ("1", "healed"),
+    ]
     assert all(line["evidence"]["observed"] for line in _journal(tmp_path) if "evidence" in line)
 
 

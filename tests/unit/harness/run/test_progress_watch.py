@@ -70,11 +70,17 @@ class Run:
         )
         self.watch = ProgressWatch(
             SimpleNamespace(
-                cluster=cluster, clients=self.clients, topics=("t",), run_dir=self,
-                progress=SimpleNamespace(say=print), note=print, stop=threading.Event(),
-                wait_limit_s=1000, neighbours=self.neighbours,
+                cluster=cluster,
+                clients=self.clients,
+                topics=("t",),
+                run_dir=self,
+                progress=SimpleNamespace(say=print),
+                note=print,
+                stop=threading.Event(),
+                wait_limit_s=1000,
+                neighbours=self.neighbours,
             )
-        )  # fmt: skip
+        )
         self.watch.faults, self.watch.moves = lambda: self.fault_s * 1e9, lambda: self.move_s * 1e9
 
     def step(self):

@@ -63,8 +63,11 @@ def test_every_error_of_the_requests_for_its_inputs_is_returned(simulate):
     returned = {(h.details["api"], h.details["error"]) for f in run.faults for h in f.hits}
     assert run.result is Verdict.VALID
     assert Counter(api for api, _ in returned) == {
-        "Produce": 2, "Fetch": 3, "OffsetCommit": 4, "Heartbeat": 1,
-    }  # fmt: skip
+        "Produce": 2,
+        "Fetch": 3,
+        "OffsetCommit": 4,
+        "Heartbeat": 1,
+    }
 
 
 def test_a_hang_is_permitted_only_with_a_liveness_probe(simulate):
@@ -140,7 +143,7 @@ def test_a_program_whose_commits_are_too_rare_to_measure_is_unknown(simulate):
         ("instance-joins", lambda app: with_observed(app, {"part": ""}), "did not become a member"),
         ("fatal-errors", lambda app: without_attempt(app, 1), "Produce never got"),
     ],
-)  # fmt: skip
+)
 def test_the_verifier_checks_what_a_case_needs_in_the_journals(simulate, case, change, reason):
     run = simulate(Switches(cases=(case,)))
     info = SimpleNamespace(skip=())

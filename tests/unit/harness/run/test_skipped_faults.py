@@ -148,9 +148,13 @@ def test_the_result_of_a_run_names_its_skipped_faults(tmp_path):
 def skipping(*names, proven=0):
     counts = {name: FaultCounts(planned=2, proven=proven, felt=0) for name in names}
     return ScenarioResult(
-        settings={"number": 1, "seed": 1, "flags": {}}, verdict=Verdict.UNKNOWN, reasons=("why",),
-        skipped=dict.fromkeys(names, DENIED), measured=Measured(faults=counts), run="first",
-    )  # fmt: skip
+        settings={"number": 1, "seed": 1, "flags": {}},
+        verdict=Verdict.UNKNOWN,
+        reasons=("why",),
+        skipped=dict.fromkeys(names, DENIED),
+        measured=Measured(faults=counts),
+        run="first",
+    )
 
 
 def chosen_after(result, runs, **flags):

@@ -79,8 +79,9 @@ def test_only_threads_that_kafka_lets_wait_for_a_lock_are_recorded():
     )
 
     assert [(each.name, each.number, each.cpu_ms, each.lock) for each in dump.waiting] == [
-        ("writer", 31, 1.25, READ_LOCK), ("monitor", 31, 1.25, "java.lang.Object"),
-    ]  # fmt: skip
+        ("writer", 31, 1.25, READ_LOCK),
+        ("monitor", 31, 1.25, "java.lang.Object"),
+    ]
     assert dump.cycle == ()
 
 
@@ -157,7 +158,13 @@ OURS = replace(BLOCKED, frames=("kafkachaos.DerivedState.sample(D:1)",))
     ("dumps", "faults", "kinds"),
     [
         (STILL, [], ["blocked"]),
-        (STILL, [Fault("stall", 1, 10, (2,), {}), ], ["blocked"]),
+        (
+            STILL,
+            [
+                Fault("stall", 1, 10, (2,), {}),
+            ],
+            ["blocked"],
+        ),
         (STILL, [Fault("stall", 1, 20, (2,), {})], ["unfinished"]),
         ([*STILL, dump_at(65, pid=10)], [Fault("stall", 1, 59, (2,), {})], ["unfinished"]),
         ([*STILL, dump_at(65)], [Fault("stall", 1, 20, (2,), {})], []),
@@ -175,7 +182,7 @@ OURS = replace(BLOCKED, frames=("kafkachaos.DerivedState.sample(D:1)",))
         ([dump_at(5, cycle=(BLOCKED,)), dump_at(9, pid=10)], [Fault("any", 1, 20)], ["cycle"]),
         ([dump_at(5, cycle=(BLOCKED, OURS))], [], ["instrumented"]),
     ],
-)  # fmt: skip
+)
 def test_a_deadlock_needs_a_cycle_or_a_long_wait_without_faults(tmp_path, dumps, faults, kinds):
     assert [row["kind"] for row in read_deadlocks(run_in(tmp_path, dumps, faults))] == kinds
 

@@ -301,8 +301,11 @@ def test_data_that_was_replicated_again_does_not_hold_back_a_later_cascade(run):
     ]
 
     run(
-        FakeCluster(), steps, max_at_once=3, destroys_at_most=1,
+        FakeCluster(),
+        steps,
+        max_at_once=3,
+        destroys_at_most=1,
         has_full_isr=lambda: ("+outage" in events) == ("-outage" in events),
-    )  # fmt: skip
+    )
 
     assert events == ["+a", "-a", "+outage", "+b", "-b", "-outage"]

@@ -66,23 +66,28 @@ def security(endpoint):
     [
         lines(SETTINGS),
         [
-            *HEAD, f"{oauth.ENDPOINT}={URL}", "sasl.login.callback.handler.class=a.Handler",
+            *HEAD,
+            f"{oauth.ENDPOINT}={URL}",
+            "sasl.login.callback.handler.class=a.Handler",
             f'{JAAS} clientId="alice" clientSecret="hush" scope="read write" {EXTENSIONS};',
         ],
         [
-            *HEAD, f"{oauth.ENDPOINT}={URL}", f'{JAAS} clientId="overridden" {EXTENSIONS};',
+            *HEAD,
+            f"{oauth.ENDPOINT}={URL}",
+            f'{JAAS} clientId="overridden" {EXTENSIONS};',
             "sasl.oauthbearer.client.credentials.client.id=alice",
             "sasl.oauthbearer.client.credentials.client.secret=hush",
             "sasl.oauthbearer.scope=read write",
         ],
         [
-            HEAD[0], f'{JAAS} oauth.token.endpoint.uri="{URL}" oauth.client.id="alice" \\',
+            HEAD[0],
+            f'{JAAS} oauth.token.endpoint.uri="{URL}" oauth.client.id="alice" \\',
             'oauth.client.secret="hush" oauth.scope="read write" \\',
             'oauth.sasl.extension.cluster="c1" oauth.sasl.extension.pools="a,b";',
         ],
     ],
     ids=["librdkafka", "java", "java-4.1", "strimzi"],
-)  # fmt: skip
+)
 def test_every_dialect_gives_librdkafkas_settings(tmp_path, dialect):
     assert read(tmp_path, *dialect) == SETTINGS
     assert summarize_client_properties(tmp_path / "client.properties").ignored == ()

@@ -183,10 +183,12 @@ class _Scram:
 @pytest.mark.parametrize("password", [PASSWORD, "guessed"])
 def test_the_right_password_is_accepted(secured: Security, mechanism: str, password: str) -> None:
     settings = {
-        "security.protocol": "SASL_SSL", "sasl.mechanism": mechanism,
-        "sasl.username": USER, "sasl.password": password,
+        "security.protocol": "SASL_SSL",
+        "sasl.mechanism": mechanism,
+        "sasl.username": USER,
+        "sasl.password": password,
         "ssl.ca.pem": (secured.folder / "ca.pem").read_text(),
-    }  # fmt: skip
+    }
     with broker(secured, mechanism) as port:
         if password == PASSWORD:
             connection = BrokerSocket(("127.0.0.1", port), settings, timeout_s=60)

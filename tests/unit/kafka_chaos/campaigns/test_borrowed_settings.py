@@ -38,9 +38,13 @@ def borrowed(space, count):
 
 def sampled(space, number, fixed=None, preferred=None):
     return sample_settings(
-        Random(number), fixed or space.settings, kafka=space.kafka, stream="7", cluster=number,
+        Random(number),
+        fixed or space.settings,
+        kafka=space.kafka,
+        stream="7",
+        cluster=number,
         preferred=preferred or {},
-    )  # fmt: skip
+    )
 
 
 def pairs(values):

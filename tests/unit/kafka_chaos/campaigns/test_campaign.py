@@ -40,9 +40,12 @@ def cells(count: int = 3, *, shares_cluster: bool = True) -> Iterator[Cell[Scena
     scenario = configured("mixed")
     for number in range(1, count + 1):
         yield scenario_cell(
-            scenario, settings={"number": number}, title=f"the run {number}", seed=number,
+            scenario,
+            settings={"number": number},
+            title=f"the run {number}",
+            seed=number,
             shares_cluster=shares_cluster,
-        )  # fmt: skip
+        )
 
 
 @dataclass
@@ -78,9 +81,11 @@ def test_a_result_that_ends_a_campaign_stops_the_run_in_progress(
     folder = open_folder(session, "test-*", ASKED)
     machine.during = lambda _: machine.queue.tell()
     campaign = Campaign(
-        cells=cells(), read=ScenarioResult.read, summarize=Numbers,
+        cells=cells(),
+        read=ScenarioResult.read,
+        summarize=Numbers,
         is_last=lambda result: result.settings["number"] == 1,
-    )  # fmt: skip
+    )
 
     assert run_campaign(campaign, folder, session).numbers == [1]
     assert len(machine.runners) == 2
@@ -122,8 +127,11 @@ def test_a_run_is_verified_while_the_next_one_is_made(machine: Machine, tmp_path
 
     first, second = machine.made
     assert machine.events == [
-        f"made {first}", f"made {second}", f"judged {first}", f"judged {second}",
-    ]  # fmt: skip
+        f"made {first}",
+        f"made {second}",
+        f"judged {first}",
+        f"judged {second}",
+    ]
 
 
 def test_only_runs_that_share_clusters_get_the_pool_that_keeps_one(

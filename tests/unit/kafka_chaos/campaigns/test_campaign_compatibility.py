@@ -107,9 +107,11 @@ def test_a_campaign_keeps_its_default_version_beside_a_newer_campaign(invoke, ma
 @pytest.mark.parametrize("command", ["nightly n.yaml --budget 1h", "search --budget 1h", "matrix"])
 def test_a_campaign_that_stored_passwords_resumes(invoke, machine, monkeypatch, command):
     settings = {
-        "app": "./w --token tiger1", "app-input": "in", "app-dump": "PGPASSWORD=tiger2 psql",
+        "app": "./w --token tiger1",
+        "app-input": "in",
+        "app-dump": "PGPASSWORD=tiger2 psql",
         "faults": "own_command(./a, ./b --token tiger3, ./c)",
-    }  # fmt: skip
+    }
     varied = {"app": [settings["app"], "./v --token tiger4"], "faults": [settings["faults"]]}
     Path("n.yaml").write_text(json.dumps(settings | varied))
     flags = [] if "nightly" in command else [f"--{k}={v}" for k, v in settings.items()]

@@ -79,10 +79,13 @@ def test_a_cell_is_decided_by_the_anomalies_of_its_own_guarantee(table, machine)
     code, outcomes, page = table("durability,idempotence", "--client", "sarama,java,librdkafka")
 
     assert outcomes == {
-        ("sarama", "durability"): "held", ("sarama", "idempotence"): "violated",
-        ("java", "durability"): "held", ("java", "idempotence"): "held",
-        ("librdkafka", "durability"): "unknown", ("librdkafka", "idempotence"): "unknown",
-    }  # fmt: skip
+        ("sarama", "durability"): "held",
+        ("sarama", "idempotence"): "violated",
+        ("java", "durability"): "held",
+        ("java", "idempotence"): "held",
+        ("librdkafka", "durability"): "unknown",
+        ("librdkafka", "idempotence"): "unknown",
+    }
     assert code == 1
     assert "held (2 runs); also found duplicate · [report](../" in page
     assert "violated (1 of 2 runs); duplicate · [report](../" in page
@@ -96,8 +99,10 @@ def test_a_resumed_table_grows_and_repeats_no_run(table, machine):
     code, outcomes, page = table("durability", "--client", "sarama", "--resume")
 
     assert [(runner.run.client.kind, runner.seed) for runner in machine.runners] == [
-        ("sarama", 1), ("kafkajs", 1), ("sarama", 2),
-    ]  # fmt: skip
+        ("sarama", 1),
+        ("kafkajs", 1),
+        ("sarama", 2),
+    ]
     assert outcomes == {("sarama", "durability"): "held", ("kafkajs", "groups"): "held"}
     assert "| sarama 1.62.0 | held (2 runs) | not run |" in page
     assert code == 0

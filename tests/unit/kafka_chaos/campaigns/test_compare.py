@@ -47,17 +47,28 @@ ALL, ONE = Contract(), Contract(acks="1")
 
 
 def ran(
-    *found: Fingerprint, kafka: str = "4.3.1", verdict: Verdict = Verdict.VALID, seed: int = 0,
-    recoveries_s: Sequence[float] = (), contract: Contract = ALL, workload: str = "send_poll",
+    *found: Fingerprint,
+    kafka: str = "4.3.1",
+    verdict: Verdict = Verdict.VALID,
+    seed: int = 0,
+    recoveries_s: Sequence[float] = (),
+    contract: Contract = ALL,
+    workload: str = "send_poll",
     **more: Any,
-) -> ScenarioResult:  # fmt: skip
+) -> ScenarioResult:
     return ScenarioResult(
-        settings={"scenario": "mixed", "seed": seed}, reasons=(), fingerprints=found, kafka=kafka,
-        verdict=Verdict.INVALID if found else verdict, contract=contract, workload=workload,
-        run=f"run-{kafka}-{seed}", acked=5000,
+        settings={"scenario": "mixed", "seed": seed},
+        reasons=(),
+        fingerprints=found,
+        kafka=kafka,
+        verdict=Verdict.INVALID if found else verdict,
+        contract=contract,
+        workload=workload,
+        run=f"run-{kafka}-{seed}",
+        acked=5000,
         measured=Measured(load_s=50, under_fault_s=20, recoveries_s=tuple(recoveries_s)),
         **more,
-    )  # fmt: skip
+    )
 
 
 def side(*runs: ScenarioResult, name: str = "B") -> Side:
@@ -98,8 +109,11 @@ def test_a_finding_only_on_side_b_is_invalid_and_named() -> None:
     assert found.conclusion.startswith(f"4.3.1 shows 1 finding ({LOSS.id}) that 3.9.1 does not")
     (row,) = found.findings
     assert (row.text, row.shown_by, row.a, row.b) == (
-        LOSS.text, "only B", Share(count=0, of=12), Share(count=2, of=12),
-    )  # fmt: skip
+        LOSS.text,
+        "only B",
+        Share(count=0, of=12),
+        Share(count=2, of=12),
+    )
 
 
 @pytest.mark.parametrize(
@@ -128,8 +142,9 @@ def test_one_finding_on_both_sides_does_not_hide_another_on_b() -> None:
 
     assert found.verdict is Verdict.INVALID
     assert [(row.id, row.shown_by) for row in found.findings] == [
-        (OTHER.id, "only B"), (LOSS.id, "both"),
-    ]  # fmt: skip
+        (OTHER.id, "only B"),
+        (LOSS.id, "both"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -199,10 +214,12 @@ def test_without_enough_runs_of_b_it_is_unknown(runs: list[ScenarioResult], doub
 def test_controls_repetitions_and_what_could_not_be_run_are_counted_and_not_compared() -> None:
     again = {"scenario": "mixed", "seed": 0, AGAIN: 1}
     runs = new(
-        *clean(6), ran(LOSS, seed=7, control=True), replace(ran(LOSS), settings=again),
+        *clean(6),
+        ran(LOSS, seed=7, control=True),
+        replace(ran(LOSS), settings=again),
         replace(ran(verdict=Verdict.UNKNOWN), by_machine=True, run=""),
         replace(ran(verdict=Verdict.UNKNOWN), run=""),
-    )  # fmt: skip
+    )
 
     found = compare(old(*clean(6)), runs)
 
@@ -253,20 +270,28 @@ def test_every_quantity_is_read_where_runs_keep_it() -> None:
     def times(factor: float) -> list[ScenarioResult]:
         return [
             replace(
-                run, unavailable_s=factor * (10 + seed), acked=int(1000 * factor) + seed,
+                run,
+                unavailable_s=factor * (10 + seed),
+                acked=int(1000 * factor) + seed,
                 measured=Measured(
-                    load_s=10, recoveries_s=(factor * (20 + seed),),
-                    elections_s=(factor * (30 + seed),), shrinks_s=(factor * (40 + seed),),
+                    load_s=10,
+                    recoveries_s=(factor * (20 + seed),),
+                    elections_s=(factor * (30 + seed),),
+                    shrinks_s=(factor * (40 + seed),),
                 ),
             )
             for seed, run in enumerate(clean(5))
-        ]  # fmt: skip
+        ]
 
     found = compare(old(*times(1)), new(*times(2)))
 
     assert [(row.words, row.a and row.a.median) for row in found.quantities] == [
-        ("longer", 12), ("slower", 22), ("slower", 32), ("slower", 42), ("higher", 100.2),
-    ]  # fmt: skip
+        ("longer", 12),
+        ("slower", 22),
+        ("slower", 32),
+        ("slower", 42),
+        ("higher", 100.2),
+    ]
 
 
 def test_few_runs_are_too_few_however_many_faults_they_had() -> None:
@@ -374,16 +399,22 @@ def stored(store: Path, *, kafka: str = "4.3.1", seed: int = 3) -> tuple[RunDir,
     run_dir = RunDir.create(store, scenario="mixed", seed=seed)
     contract = {**asdict(scenario.contract), "idempotence": scenario.contract.idempotent}
     run_dir.update(
-        **ScenarioRun(scenario).described(), seed=seed, contract=contract, origin_ns=5,
+        **ScenarioRun(scenario).described(),
+        seed=seed,
+        contract=contract,
+        origin_ns=5,
         started_utc="2026-11-24T01:00:00Z",
         phases=[{"name": "faults", "from_ns": 0, "to_ns": 60_000_000_000}],
-    )  # fmt: skip
+    )
     report = replace(whole_report(), run=run_dir.name, seed=seed, kafka=kafka)
     write_verdict(run_dir.path, report)
     cell = scenario_cell(
-        scenario, settings={"scenario": "mixed", "seed": seed}, title="", seed=seed,
+        scenario,
+        settings={"scenario": "mixed", "seed": seed},
+        title="",
+        seed=seed,
         shares_cluster=False,
-    )  # fmt: skip
+    )
     return run_dir, cell.interpret(RunResult(run_dir=run_dir, report=report), 67.5)
 
 

@@ -261,8 +261,10 @@ def test_a_result_matches_its_report(machine: Machine, tmp_path: Path) -> None:
     (result,) = run_matrix(Session(store=tmp_path), min_isr=[1]).results
 
     assert (result.unavailable_s, result.reasons, result.run) == (
-        None, ("Too little.",), machine.made[0],
-    )  # fmt: skip
+        None,
+        ("Too little.",),
+        machine.made[0],
+    )
     # Nothing was destroyed, so nothing excuses a loss.
     assert not result.headlines["lost"].permitted
 
@@ -282,9 +284,19 @@ def test_the_command_runs_the_product_and_its_exit_code_is_the_worst(
     monkeypatch: pytest.MonkeyPatch, machine: Machine, tmp_path: Path
 ) -> None:
     result = invoke(
-        monkeypatch, machine, tmp_path, "--acks", "1,all", "--min-isr", "2", "--idempotence", "off",
-        "--rate", "300", "--json",
-    )  # fmt: skip
+        monkeypatch,
+        machine,
+        tmp_path,
+        "--acks",
+        "1,all",
+        "--min-isr",
+        "2",
+        "--idempotence",
+        "off",
+        "--rate",
+        "300",
+        "--json",
+    )
 
     assert result.exit_code == 1, result.output
     document = json.loads(result.stdout)

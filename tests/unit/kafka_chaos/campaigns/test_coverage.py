@@ -13,8 +13,10 @@ from kafka_chaos.campaigns.shared import coverage
 from kafka_chaos.campaigns.shared.code_areas import area_of
 
 KRAFT, ZOOKEEPER, TIERED = (
-    ClusterInfo(), ClusterInfo(metadata="zookeeper"), ClusterInfo(tiered=True),
-)  # fmt: skip
+    ClusterInfo(),
+    ClusterInfo(metadata="zookeeper"),
+    ClusterInfo(tiered=True),
+)
 
 
 def method(name, size=50, executed=0, **more):

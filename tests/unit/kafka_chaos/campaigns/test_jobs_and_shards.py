@@ -120,9 +120,11 @@ def test_shards_cover_all_items_and_none_is_idle(items, count):
 
 def test_a_repeated_shard_starts_the_next_campaign():
     folders = [
-        "20270101T010000-nightly-7-shard-2-of-2", "20270101T010005-nightly-7-shard-1-of-2",
-        "20270102T010000-nightly-7-shard-1-of-2", "20270102T010001-nightly-8-shard-2-of-2",
-    ]  # fmt: skip
+        "20270101T010000-nightly-7-shard-2-of-2",
+        "20270101T010005-nightly-7-shard-1-of-2",
+        "20270102T010000-nightly-7-shard-1-of-2",
+        "20270102T010001-nightly-8-shard-2-of-2",
+    ]
 
     assert [(group.name, group.missing) for group in shard_groups(folders)] == [
         ("20270101T010000-nightly-7", ()),

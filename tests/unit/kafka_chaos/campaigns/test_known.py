@@ -37,8 +37,11 @@ def result(
         settings={"scenario": "mixed", "acks": "all", "min_isr": 2, "seed": 3, "workload": None},
         verdict=Verdict.INVALID if found else Verdict.VALID,
         reasons=tuple("because" for _ in range(len(found) if reasons is None else reasons)),
-        fingerprints=found, kafka=kafka, run=run, seconds=61.0,
-    )  # fmt: skip
+        fingerprints=found,
+        kafka=kafka,
+        run=run,
+        seconds=61.0,
+    )
 
 
 CONTROLLED = replace(
@@ -60,9 +63,13 @@ def night(
     versions = dict.fromkeys(each.kafka for each in results)
     controls = [replace(CONTROLLED, kafka=kafka) for kafka in versions]
     return NightSummary(
-        seed=7, budget_s=60, results=[*controls, *results], name=TONIGHT, known=findings,
+        seed=7,
+        budget_s=60,
+        results=[*controls, *results],
+        name=TONIGHT,
+        known=findings,
         before=before,
-    )  # fmt: skip
+    )
 
 
 def nights_before(count: int, *found: Fingerprint, kafka: str = "4.0.0") -> list[NightRun]:
@@ -88,10 +95,16 @@ def nights_before(count: int, *found: Fingerprint, kafka: str = "4.0.0") -> list
         (result(LOSS), known(until=date(2026, 11, 23)), Verdict.INVALID),
     ],
     ids=[
-        "known", "not known", "one of two", "doubts besides", "its version", "another version",
-        "its last day", "over",
+        "known",
+        "not known",
+        "one of two",
+        "doubts besides",
+        "its version",
+        "another version",
+        "its last day",
+        "over",
     ],
-)  # fmt: skip
+)
 def test_a_known_finding_applies_only_to_its_version_and_dates(
     ran: ScenarioResult, findings: KnownFindings, verdict: Verdict
 ) -> None:
@@ -243,9 +256,12 @@ def test_the_file_in_the_current_folder_is_read_if_it_exists(
     first, second = known_findings(None).entries
 
     assert first == Known(
-        fingerprint=LOSS.id, why="KIP-966", link="https://example.org/1", versions=("3.9", "<4.1"),
+        fingerprint=LOSS.id,
+        why="KIP-966",
+        link="https://example.org/1",
+        versions=("3.9", "<4.1"),
         until=date(2027, 3, 31),
-    )  # fmt: skip
+    )
     assert second.versions == ("4.0.1",)
 
 

@@ -41,9 +41,11 @@ def lane(number=1, without=()):
 def outcome(lane, is_found, real_faults=0):
     result = ScenarioResult(
         settings=lane.settings() | {"real_faults": real_faults or int(lane.real == "some")},
-        verdict=Verdict.INVALID if is_found else Verdict.VALID, reasons=(),
-        fingerprints=(HANG,) * is_found, run=f"lane-{lane.number}-{lane.again}",
-    )  # fmt: skip
+        verdict=Verdict.INVALID if is_found else Verdict.VALID,
+        reasons=(),
+        fingerprints=(HANG,) * is_found,
+        run=f"lane-{lane.number}-{lane.again}",
+    )
     return Outcome(result)
 
 
@@ -62,9 +64,14 @@ def test_a_finding_ends_as_one_line_with_what_it_needs():
     outcomes, finding = shrunk(needs("idempotence", "await_sends", "drop"))
 
     summary = LaneSummary(
-        seed=1, kafka="4.4.0", elapsed_s=1, results=[each.result for each in outcomes],
-        store=Path("runs"), findings=[finding], most_at_once=1,
-    )  # fmt: skip
+        seed=1,
+        kafka="4.4.0",
+        elapsed_s=1,
+        results=[each.result for each in outcomes],
+        store=Path("runs"),
+        findings=[finding],
+        most_at_once=1,
+    )
     *_, line, command = summary.lines()
     assert line.startswith(
         "  client-stuck(send) in 1 lane · --workload send_poll --idempotence off --await-sends on "
@@ -128,9 +135,14 @@ def test_a_known_finding_is_not_shrunk():
 def test_only_a_lane_whose_sole_doubt_is_its_length_gets_no_second_attempt(doubts, is_thin):
     result = ScenarioResult(settings={}, verdict=Verdict.UNKNOWN, reasons=doubts)
     lane = Executed(
-        run_dir=None, name="lane", interpret=lambda *_: result, failed=result, seconds=1,
-        ended_s=1, is_suspect=False,
-    )  # fmt: skip
+        run_dir=None,
+        name="lane",
+        interpret=lambda *_: result,
+        failed=result,
+        seconds=1,
+        ended_s=1,
+        is_suspect=False,
+    )
     adequacy = {
         "time-left-to-check": {"reasons": ["short"]},
         "membership-exercised": {"reasons": ["no member"], "figures": {"assignments": 0}},
@@ -214,9 +226,14 @@ def test_each_workload_needs_a_conclusive_lane(second, verdict, tmp_path):
     results += [replace(outcome(lane(6), False).result, workload="send_poll")]
 
     summary = LaneSummary(
-        seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
+        seed=1,
+        kafka="4.4.0",
+        elapsed_s=1,
+        results=results,
+        store=Path("runs"),
+        findings=[],
         most_at_once=1,
-    )  # fmt: skip
+    )
 
     assert summary.verdict is verdict
     assert ("0 of 3 lanes of consumer_group" in str(summary.notes)) == (verdict is Verdict.UNKNOWN)
@@ -233,8 +250,13 @@ def test_a_short_retry_does_not_settle_a_lane_that_lacked_evidence():
     results += [unknown(lane()), unknown(RETRIED, is_thin=True)]
 
     summary = LaneSummary(
-        seed=1, kafka="4.4.0", elapsed_s=1, results=results, store=Path("runs"), findings=[],
+        seed=1,
+        kafka="4.4.0",
+        elapsed_s=1,
+        results=results,
+        store=Path("runs"),
+        findings=[],
         most_at_once=1,
-    )  # fmt: skip
+    )
 
     assert summary.verdict is Verdict.UNKNOWN

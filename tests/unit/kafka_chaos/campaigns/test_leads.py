@@ -23,18 +23,25 @@ from tests.spark.run_events import Fault, ns
 from verifiers.catalogue.matching import defect_of
 
 BUG = BrokerException(
-    id="IllegalStateException-1", exception="java.lang.IllegalStateException", count=1, nodes=(2,),
+    id="IllegalStateException-1",
+    exception="java.lang.IllegalStateException",
+    count=1,
+    nodes=(2,),
     frames=(
         "org.apache.kafka.coordinator.common.runtime.CoordinatorRuntime$Listener.lambda$onUpdate",
         "org.apache.kafka.common.utils.Utils.run",
         "kafka.server.ReplicaManager.append",
     ),
-    first_s=30.0, message="odd", is_programming_error=True,
-)  # fmt: skip
+    first_s=30.0,
+    message="odd",
+    is_programming_error=True,
+)
 KNOWN = replace(
-    BUG, id="NoSuchElementException-1", exception="java.util.NoSuchElementException",
+    BUG,
+    id="NoSuchElementException-1",
+    exception="java.util.NoSuchElementException",
     frames=("org.apache.kafka.coordinator.group.ConsumerGroup.lambda$fromClassicGroup",),
-)  # fmt: skip
+)
 LINE = replace(BUG, id="ERROR-1", exception="", frames=("kafka.X",), is_programming_error=False)
 NEGATIVE = "Failed to run event: Histogram recorded value cannot be negative."
 MARKERS = "Received request for api with key 27 (WriteTxnMarkers) and unsupported version 2"
@@ -48,10 +55,14 @@ def search(**flags):
 
 def result(settings, *logged, step=STEP, kafka="4.4.0"):
     made = ScenarioResult(
-        settings=settings, verdict=Verdict.VALID, reasons=(), run=f"r{settings['number']}",
-        kafka=kafka, broker_exceptions=logged,
+        settings=settings,
+        verdict=Verdict.VALID,
+        reasons=(),
+        run=f"r{settings['number']}",
+        kafka=kafka,
+        broker_exceptions=logged,
         preceding_steps={each.id: step for each in logged if step},
-    )  # fmt: skip
+    )
     return ScenarioResult.read(json.loads(json.dumps(made.document())))
 
 
@@ -90,8 +101,10 @@ def test_two_runs_repeat_the_fault_with_delays_on_the_classes_of_the_stack():
 
 def test_leads_take_turns_in_half_of_the_runs_and_a_known_defect_gets_none():
     assert follow_ups(cells_after(search(), 9, LINE, KNOWN, BUG)) == {
-        3: BUG.id, 4: LINE.id, 7: BUG.id,
-    }  # fmt: skip
+        3: BUG.id,
+        4: LINE.id,
+        7: BUG.id,
+    }
 
 
 def test_the_users_faults_are_not_replaced_by_a_follow_up():

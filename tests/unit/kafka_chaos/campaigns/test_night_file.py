@@ -73,8 +73,9 @@ def test_a_control_comes_first_on_each_version(read: Callable[..., NightMatrix])
     first, second, third = drawn(read(), 3)
 
     assert [(each["scenario"], each["kafka"]) for each in (first, second)] == [
-        (CONTROL, "4.3.1"), (CONTROL, "3.9.1"),
-    ]  # fmt: skip
+        (CONTROL, "4.3.1"),
+        (CONTROL, "3.9.1"),
+    ]
     assert third["scenario"] == "mixed"
 
 
@@ -98,12 +99,15 @@ def nights(cells: Sequence[Cell[ScenarioResult]], *, rare: str = "") -> list[Nig
         NightRun(
             night="20261120T000000-nightly-7",
             result=ScenarioResult(
-                settings=cell.settings, verdict=Verdict.VALID, reasons=(), run=f"r-{n}",
+                settings=cell.settings,
+                verdict=Verdict.VALID,
+                reasons=(),
+                run=f"r-{n}",
                 situations={"common": 1, f"rare {n}": int(cell.settings.get("faults") == rare)},
             ),
         )
         for n, cell in enumerate(cells)
-    ]  # fmt: skip
+    ]
 
 
 def kind(cell: Cell[ScenarioResult]) -> tuple[Any, ...]:
@@ -231,8 +235,9 @@ def test_night_settings_override_those_of_its_scenario_files(
         hold: 4s-20s
         exclude: [{{scenario: {tmp_path / "mine.yaml"}, faults: partition}}]
         """,
-        kafka="4.3.1", duration="90s",
-    )  # fmt: skip
+        kafka="4.3.1",
+        duration="90s",
+    )
     # Its steps stand there, whatever is drawn elsewhere.
     assert len(night.combinations()[0]) == 3
     assert not night.left_out_lines()
@@ -439,8 +444,10 @@ def test_nightly_runs_the_matrix_of_a_file(
     invoke(monkeypatch, "nightly", "mine.yaml", "--seed", "7")
 
     assert [runner.run.cluster.kafka for runner in machine.runners[:3]] == [
-        "4.3.1", "3.9.1", "4.3.1",
-    ]  # fmt: skip
+        "4.3.1",
+        "3.9.1",
+        "4.3.1",
+    ]
 
 
 @pytest.mark.parametrize("first", [("mine.yaml",), ("--kafka", "3.9.1")])

@@ -71,13 +71,20 @@ def ran(
     night: str, *found: Fingerprint, kafka: str = "4.0.0", run: str = "r", **more: Any
 ) -> NightRun:
     measured = Measured(
-        made_s=100.0, load_s=50.0, under_fault_s=25.0, recoveries_s=(2.0, 4.0, 9.0),
+        made_s=100.0,
+        load_s=50.0,
+        under_fault_s=25.0,
+        recoveries_s=(2.0, 4.0, 9.0),
         faults={"gc_pause": FaultCounts(planned=3, proven=2, felt=1)},
-    )  # fmt: skip
+    )
     made = replace(
-        result(*found, kafka=kafka, run=run), measured=measured, acked=5000, unavailable_s=12.5,
-        situations={CRASHED: 2}, **more,
-    )  # fmt: skip
+        result(*found, kafka=kafka, run=run),
+        measured=measured,
+        acked=5000,
+        unavailable_s=12.5,
+        situations={CRASHED: 2},
+        **more,
+    )
     return NightRun(night=night, result=made)
 
 
@@ -102,12 +109,14 @@ def test_the_page_stays_below_two_megabytes_however_much_there_is(tmp_path: Path
     ]
     runs = [
         ran(
-            f"2026{night:04}T010000-nightly-7", kinds[(night * 40 + number) % 300],
-            kafka=f"{number % 20}.1.0", run=f"{night}-{number}-{'y' * 200}",
+            f"2026{night:04}T010000-nightly-7",
+            kinds[(night * 40 + number) % 300],
+            kafka=f"{number % 20}.1.0",
+            run=f"{night}-{number}-{'y' * 200}",
         )
         for night in range(60)
         for number in range(40)
-    ]  # fmt: skip
+    ]
 
     page = page_of(tmp_path, *runs)
 
@@ -118,9 +127,11 @@ def test_the_page_stays_below_two_megabytes_however_much_there_is(tmp_path: Path
 def test_findings_have_a_card_each_new_ones_first(tmp_path: Path) -> None:
     entry = Known(fingerprint=OTHER.id, why="A defect of ours <b>", link="https://example.org/1")
     page = page_of(
-        tmp_path, *nights_before(3, OTHER), ran("20261124-x", LOSS, OTHER),
+        tmp_path,
+        *nights_before(3, OTHER),
+        ran("20261124-x", LOSS, OTHER),
         known=KnownFindings(entries=(entry,), today=TODAY),
-    )  # fmt: skip
+    )
 
     cards = re.findall(r'class="card (\w+)" id="([^"]+)"', page)
 
@@ -140,11 +151,12 @@ def test_a_script_url_is_not_linked(tmp_path: Path) -> None:
 def test_situations_are_counted_by_version_tonight_and_before() -> None:
     index = Index(
         runs=[
-            ran("20261101-x", kafka="3.9.1"), ran("20261101-x", kafka="4.0.0"),
+            ran("20261101-x", kafka="3.9.1"),
+            ran("20261101-x", kafka="4.0.0"),
             ran("20261102-x", kafka="4.0.0"),
         ],
         known=KnownFindings(),
-    )  # fmt: skip
+    )
 
     assert index.versions() == ["3.9.1", "4.0.0"]
     assert index.situations()[CRASHED] == {"3.9.1": (0, 1), "4.0.0": (1, 2)}

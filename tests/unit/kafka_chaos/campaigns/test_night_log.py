@@ -183,9 +183,12 @@ def test_a_night_says_for_how_much_of_its_time_faults_were_active(
     earlier = replace(result, run="before")
 
     night = NightSummary(
-        seed=7, budget_s=60, results=[earlier, result], elapsed_s=28.0,
+        seed=7,
+        budget_s=60,
+        results=[earlier, result],
+        elapsed_s=28.0,
         earlier=frozenset({"before"}),
-    )  # fmt: skip
+    )
 
     assert "150% of the time under load, 50% under fault" in night.lines()[0]
     document = night.document()

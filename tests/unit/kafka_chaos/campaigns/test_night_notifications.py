@@ -66,9 +66,13 @@ def test_runs_of_one_contract_and_version_are_one_case_whatever_their_seeds(tmp_
     ]
     assert cases[0].time == 122.0
     assert properties_of(cases[0]) == [
-        ("seed", "1"), ("run", "a"), ("report", "a/report.html"),
-        ("seed", "2"), ("run", "b"), ("report", "b/report.html"),
-    ]  # fmt: skip
+        ("seed", "1"),
+        ("run", "a"),
+        ("report", "a/report.html"),
+        ("seed", "2"),
+        ("run", "b"),
+        ("report", "b/report.html"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -78,7 +82,7 @@ def test_runs_of_one_contract_and_version_are_one_case_whatever_their_seeds(tmp_
         ([result(), result(LOSS)], "is_failure"),
         ([result(), replace(result(reasons=1), verdict=Verdict.UNKNOWN)], "is_error"),
     ],
-)  # fmt: skip
+)
 def test_a_case_is_as_good_as_its_worst_run(tmp_path: Path, runs: list[Any], ends: str) -> None:
     *_, case = junit_of(NightSummary(seed=7, budget_s=60, results=runs, name=TONIGHT), tmp_path)
 
@@ -151,9 +155,11 @@ def test_an_invalid_hook_is_rejected_before_the_start(text: str) -> None:
 
 @pytest.mark.parametrize(
     ("ends", "told", "code"),
-    [("summary", {"night": TONIGHT, "verdict": "INVALID"}, 1),
-     (HealFailed("a rule stays"), {"verdict": None, "error": "a rule stays"}, 5)],
-)  # fmt: skip
+    [
+        ("summary", {"night": TONIGHT, "verdict": "INVALID"}, 1),
+        (HealFailed("a rule stays"), {"verdict": None, "error": "a rule stays"}, 5),
+    ],
+)
 def test_the_hook_also_runs_after_an_interrupted_night(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, ends: Any, told: dict[str, Any], code: int
 ) -> None:
@@ -190,9 +196,12 @@ def issues_after(tmp_path: Path, there: list[dict[str, Any]]) -> list[list[str]]
     findings = KnownFindings(entries=(entry,), today=TODAY)
     document = night(result(LOSS, run="a"), result(OTHER), findings=findings).document()
     subprocess.run(
-        [sys.executable, str(EXAMPLE)], input=json.dumps(document), text=True, check=True,
+        [sys.executable, str(EXAMPLE)],
+        input=json.dumps(document),
+        text=True,
+        check=True,
         env={"PATH": f"{tmp_path}:{os.environ['PATH']}"},
-    )  # fmt: skip
+    )
     return [json.loads(line) for line in (tmp_path / "asked").read_text().splitlines()]
 
 

@@ -36,13 +36,15 @@ def drawn(night: Night, count: int) -> list[dict[str, Any]]:
 def result(scenario: str, verdict: Verdict, **anomalies: int) -> ScenarioResult:
     settings = {"scenario": scenario, "acks": "1", "min_isr": 2, "seed": 3, "workload": None}
     return ScenarioResult(
-        settings=settings, verdict=verdict,
+        settings=settings,
+        verdict=verdict,
         reasons=() if verdict is Verdict.VALID else ("because",),
         anomalies={
             name: AnomalyCount(count=count, permitted=True) for name, count in anomalies.items()
         },
-        run="20261121T000000-x-3", seconds=61.2,
-    )  # fmt: skip
+        run="20261121T000000-x-3",
+        seconds=61.2,
+    )
 
 
 def ends_after(count: int, machine: Machine, session: Session) -> Session:
@@ -101,8 +103,11 @@ def test_runs_share_a_cluster_each_with_a_topic_that_its_faults_are_about(
 
     runs = [runner.run for runner in machine.runners]
     assert [topic.name for run in runs for topic in run.topics(7)] == [
-        "run-1", "run-2", "run-3", "run-4",
-    ]  # fmt: skip
+        "run-1",
+        "run-2",
+        "run-3",
+        "run-4",
+    ]
     assert len({id(runner.pool) for runner in machine.runners}) == 1
     # The control has a cluster of its own kind.
     assert len({run.cluster for run in runs[1:]}) == 1
@@ -215,15 +220,20 @@ def test_the_summary_says_the_same_in_every_form(tmp_path: Path) -> None:
 def test_a_night_says_which_situations_were_reached_how_often_and_under_which_faults() -> None:
     lost, unclean = "leader-lost-by-crash", "unclean-election"
     runs = [
-        replace(result("mixed", Verdict.VALID), situations={lost: count, unclean: 0},
-                reached_under={lost: faults} if count else {})
+        replace(
+            result("mixed", Verdict.VALID),
+            situations={lost: count, unclean: 0},
+            reached_under={lost: faults} if count else {},
+        )
         for count, faults in ((2, ("broker_kill",)), (1, ("power_loss",)), (0, ()))
-    ]  # fmt: skip
+    ]
     night = NightSummary(seed=7, budget_s=60, results=runs)
 
     assert night.situations[lost] == {
-        "runs": 2, "count": 3, "faults": ["broker_kill", "power_loss"],
-    }  # fmt: skip
+        "runs": 2,
+        "count": 3,
+        "faults": ["broker_kill", "power_loss"],
+    }
     assert night.situations[unclean] == {"runs": 0, "count": 0, "faults": []}
     assert set(night.situations) == set(SITUATIONS)
     assert next(iter(night.situations)) == lost

@@ -39,9 +39,11 @@ def stored(
     for kept in KEPT - {"verdict.json", "run.json"}:
         (folder / kept).write_text("kept")
     run = {
-        "run_id": "ab", "state": state, "started_utc": f"2026-11-{day:02}T00:00:00Z",
+        "run_id": "ab",
+        "state": state,
+        "started_utc": f"2026-11-{day:02}T00:00:00Z",
         "seed": 3,
-    }  # fmt: skip
+    }
     (folder / "run.json").write_text(json.dumps(run))
     if verdict is not None:
         (folder / "verdict.json").write_text(json.dumps({"verdict": verdict}))
@@ -70,9 +72,14 @@ def test_a_passing_run_that_is_old_keeps_what_is_read_later(tmp_path: Path) -> N
 
 @pytest.mark.parametrize(
     ("verdict", "state"),
-    [("INVALID", "complete"), ("UNKNOWN", "complete"), (None, "complete"), ("VALID", "aborted"),
-     ("VALID", "running")],
-)  # fmt: skip
+    [
+        ("INVALID", "complete"),
+        ("UNKNOWN", "complete"),
+        (None, "complete"),
+        ("VALID", "aborted"),
+        ("VALID", "running"),
+    ],
+)
 def test_failed_running_and_unverified_runs_are_not_pruned(
     tmp_path: Path, verdict: str | None, state: str
 ) -> None:
@@ -210,9 +217,11 @@ def test_a_pruned_run_is_not_verified_again_and_keeps_its_verdict(tmp_path: Path
     "words", [("verify",), ("report",), ("verify", "--self-test"), ("archive", "{folder}")]
 )
 def test_commands_that_need_the_history_say_that_it_is_gone(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capfd: pytest.CaptureFixture[str],
     words: tuple[str, ...],
-) -> None:  # fmt: skip
+) -> None:
     folder = stored(tmp_path, "run")
     prune_run(folder)
     last = [str(tmp_path / "copies")] if words[0] == "archive" else []
@@ -309,5 +318,9 @@ def test_an_invalid_size_is_rejected(text: str) -> None:
 
 def test_sizes_are_printed_with_significant_digits() -> None:
     assert [size_text(n) for n in (0, 999, 3000, 12_345_678, 20 * 10**9)] == [
-        "0 B", "999 B", "3.0 kB", "12 MB", "20 GB",
-    ]  # fmt: skip
+        "0 B",
+        "999 B",
+        "3.0 kB",
+        "12 MB",
+        "20 GB",
+    ]

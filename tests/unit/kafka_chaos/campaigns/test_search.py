@@ -211,9 +211,15 @@ def test_the_summary_says_how_often_it_was_found_again(tmp_path: Path) -> None:
 def test_the_summary_ranks_programming_errors_and_then_rare_exceptions_first(tmp_path):
     def logged(name, **more):
         return BrokerException(
-            id=name, exception=name, frames=("kafka.log.Log.append",), count=2, nodes=(1,),
-            first_s=1.0, message="odd", **more,
-        )  # fmt: skip
+            id=name,
+            exception=name,
+            frames=("kafka.log.Log.append",),
+            count=2,
+            nodes=(1,),
+            first_s=1.0,
+            message="odd",
+            **more,
+        )
 
     bug, late = (logged(name, is_programming_error=True) for name in ("bug", "late"))
     by_run = {
@@ -376,8 +382,10 @@ def test_the_few_clusters_of_a_search_have_every_setting_in_turn() -> None:
         # Combined mode, one isolated controller and three, in any three clusters.
         for three in (flags[:3], flags[3:]):
             assert sorted(each["controllers"] for each in three) == [0, 1, 3]
-        buffers = [dict(p.split("=") for p in each["broker_config"])["offsets.load.buffer.size"]
-                   for each in flags]  # fmt: skip
+        buffers = [
+            dict(p.split("=") for p in each["broker_config"])["offsets.load.buffer.size"]
+            for each in flags
+        ]
         assert all(len({*two}) == 2 for two in (buffers[:2], buffers[2:4], buffers[4:]))
     controllers = {
         tuple(
@@ -513,8 +521,9 @@ def test_a_violation_that_only_repetitions_have_is_listed_once():
     summary = SearchSummary(seed=7, kafka="3.9.1", elapsed_s=1, results=results)
 
     assert [(each["repetition"], each["new"]) for each in summary.found] == [
-        (None, ["lost-write"]), (2, ["duplicate", "lost-write"]),
-    ]  # fmt: skip
+        (None, ["lost-write"]),
+        (2, ["duplicate", "lost-write"]),
+    ]
     (line,) = (each for each in summary.lines() if "duplicate ×1" in each)
     assert "first seen in a repetition" in line
 

@@ -32,9 +32,14 @@ SHOWN = (Fingerprint(anomaly="lost-write", kind="unexplained"),)
 
 def scenario(**changes: Any) -> Scenario:
     given: dict[str, Any] = {
-        "kafka": "3.9.1", "duration": "180s", "hold": "4s-8s", "faults": "broker_kill,broker_pause",
-        "producers": 3, "topic_partitions": 6, "brokers": 5,
-    }  # fmt: skip
+        "kafka": "3.9.1",
+        "duration": "180s",
+        "hold": "4s-8s",
+        "faults": "broker_kill,broker_pause",
+        "producers": 3,
+        "topic_partitions": 6,
+        "brokers": 5,
+    }
     return scenario_of({**given, **changes}, topic="run-5")
 
 
@@ -51,9 +56,12 @@ def play(
         shown = shows(run.scenario, cell.settings)
         verdict = {True: Verdict.INVALID, False: Verdict.VALID, None: Verdict.UNKNOWN}[shown]
         result = ScenarioResult(
-            settings=json.loads(json.dumps(cell.settings)), verdict=verdict, reasons=(),
-            fingerprints=SHOWN if shown else (), run="r",
-        )  # fmt: skip
+            settings=json.loads(json.dumps(cell.settings)),
+            verdict=verdict,
+            reasons=(),
+            fingerprints=SHOWN if shown else (),
+            run="r",
+        )
         trials.results = [*trials.results, result]
         made.append(cell)
         assert len(made) < most
@@ -163,9 +171,10 @@ def test_the_suspects_reproduction_rate_sets_the_trials_of_other_candidates() ->
     shrunk = shrink(scenario(duration="400s"), suspects=frozenset({"1", "2"}))
 
     made = play(
-        shrunk.cells(), shrunk.trials,
+        shrunk.cells(),
+        shrunk.trials,
         lambda _, s: s["candidate"] == 1 and s["trial"] in (3, 6),
-    )  # fmt: skip
+    )
 
     assert shrunk.smallest is not None
     assert shrunk.smallest.number == 1
@@ -265,11 +274,16 @@ def test_the_scenario_file_makes_the_same_experiment(
 ) -> None:
     of = scenario_of(
         {
-            "scenario": "search", "kafka": "3.9.1", "workload": workload, "duration": "90s",
+            "scenario": "search",
+            "kafka": "3.9.1",
+            "workload": workload,
+            "duration": "90s",
             "broker_config": ["log.segment.bytes=65536", "compression.type=gzip"],
-            "unclean_election": "on", "linger_ms": 0.0, "delivery_timeout": "30s",
+            "unclean_election": "on",
+            "linger_ms": 0.0,
+            "delivery_timeout": "30s",
         }
-    )  # fmt: skip
+    )
     shrunk = shrink(of)
     shrunk.seed = seed
     play(shrunk.cells(), shrunk.trials, lambda _, s: s["candidate"] in (0, 1))
@@ -316,9 +330,10 @@ def test_the_first_release_without_it_is_found(first: str) -> None:
     cut = bisect("0.10.2.2", "2.0.1")
 
     made = play(
-        cut.cells(), cut.trials,
+        cut.cells(),
+        cut.trials,
         lambda tried, _: RELEASES.index(tried.cluster.kafka) < RELEASES.index(first),
-    )  # fmt: skip
+    )
 
     assert cut.is_answered
     assert cut.bounds == (RELEASES[RELEASES.index(first) - 1], first)
@@ -374,9 +389,10 @@ def test_a_rare_finding_takes_more_clean_runs_and_the_doubt_is_reported(tmp_path
     cut = bisect("0.10.2.2", "0.11.0.0", RELEASES[:2])
 
     play(
-        cut.cells(), cut.trials,
+        cut.cells(),
+        cut.trials,
         lambda tried, s: tried.cluster.kafka == "0.10.2.2" and s["trial"] % 3 == 0,
-    )  # fmt: skip
+    )
 
     assert cut.tally("0.10.2.2") == Tally(shown=2, clean=4)
     assert cut.tally("0.11.0.0").clean == 7

@@ -198,9 +198,10 @@ def test_every_recipe_can_be_run(situation):
     recipe = RECIPES.get(situation, FULL_SPEED)
     assert situation in SITUATIONS or recipe is FULL_SPEED
     faults = settings(
-        faults=(*recipe.faults, GcPause()), dense_faults=recipe.dense_faults,
+        faults=(*recipe.faults, GcPause()),
+        dense_faults=recipe.dense_faults,
         patterns=recipe.patterns or None,
-    )  # fmt: skip
+    )
 
     for workload in recipe.workloads or ("send_poll",):
         chosen = recipe.added_to(settings(scenario="search", workload_name=workload))

@@ -169,9 +169,12 @@ def judged_as(machine: Machine, monkeypatch: pytest.MonkeyPatch) -> dict[str, Ou
         run = ClaimRun(name=name, claim=simple(), kafka=kafka)
         concluded = without_run(run, RunFailure(reason="Seen.", seconds=seconds))
         return replace(
-            concluded, metadata="kraft", run=result.run_dir.name,
-            outcome=outcomes.get(kafka, Outcome.CONFIRMED), started_utc="2026-11-21T10:00:00Z",
-        )  # fmt: skip
+            concluded,
+            metadata="kraft",
+            run=result.run_dir.name,
+            outcome=outcomes.get(kafka, Outcome.CONFIRMED),
+            started_utc="2026-11-21T10:00:00Z",
+        )
 
     monkeypatch.setattr("kafka_chaos.campaigns.matrix.claims.claim_result", claim_result)
     return outcomes

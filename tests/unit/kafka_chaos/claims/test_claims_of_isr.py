@@ -139,9 +139,13 @@ def test_a_frozen_follower_leaves_with_its_session(
 
 def pauses(longest_s: float, left: int, ack_s: float = 3.0) -> dict[str, Any]:
     return {
-        "pauses": 9, "total_s": 9 * longest_s, "longest_s": longest_s, "longest_ack_s": ack_s,
-        "left": left, "left_after_s": [2.5] * left,
-    }  # fmt: skip
+        "pauses": 9,
+        "total_s": 9 * longest_s,
+        "longest_s": longest_s,
+        "longest_ack_s": ack_s,
+        "left": left,
+        "left_after_s": [2.5] * left,
+    }
 
 
 @pytest.mark.parametrize(

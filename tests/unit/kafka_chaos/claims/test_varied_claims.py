@@ -100,9 +100,11 @@ def test_a_matrix_says_what_was_varied(
     ],
 )
 def test_an_unsupported_variation_is_rejected(
-    words: list[str], sentence: str, capfd: pytest.CaptureFixture[str],
+    words: list[str],
+    sentence: str,
+    capfd: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
-) -> None:  # fmt: skip
+) -> None:
     monkeypatch.setattr(sys.stdin, "isatty", lambda: False, raising=False)
 
     monkeypatch.setattr(sys, "argv", ["kafka-chaos", "claims", "run", *words])

@@ -35,8 +35,12 @@ def test_the_draft_has_every_part_and_no_secret(invoke, run):
 
     assert text.startswith("# 3 acknowledged records were lost on Kafka 4.")
     assert re.findall("^## (.*)", text, re.MULTILINE) == [
-        "Versions", "Settings", "What went wrong", "How to reproduce it", "Broker logs",
-    ]  # fmt: skip
+        "Versions",
+        "Settings",
+        "What went wrong",
+        "How to reproduce it",
+        "Broker logs",
+    ]
     assert "ssl.key.password=[removed]" in text
     assert HIDDEN not in text
 

@@ -141,9 +141,15 @@ def test_the_plan_is_one_json_document_and_always_the_same(invoke: Invoke) -> No
 
 def test_faults_may_carry_parameters(invoke: Invoke) -> None:
     code, out, err = invoke(
-        "plan", "--json", "--seed", "7", "--duration", "120s",
-        "--faults", "broker_kill, partition(listener=replication),gc_pause(share=0.9)",
-    )  # fmt: skip
+        "plan",
+        "--json",
+        "--seed",
+        "7",
+        "--duration",
+        "120s",
+        "--faults",
+        "broker_kill, partition(listener=replication),gc_pause(share=0.9)",
+    )
 
     assert code == 0, err
     dealt = [step["fault"] for step in json.loads(out)["steps"]]
@@ -409,8 +415,9 @@ def test_a_scenario_file_may_hold_the_steps(invoke: Invoke, tmp_path: Path) -> N
     first, second = json.loads(out)["steps"]
     assert (first["at_s"], first["hold_s"], first["fault"]["name"]) == (5, 12, "broker_kill")
     assert first["target"] == {
-        "name": "leader_of", "parameters": {"topic": "orders", "partition": 0},
-    }  # fmt: skip
+        "name": "leader_of",
+        "parameters": {"topic": "orders", "partition": 0},
+    }
     assert second["after"] == {
         "event": {"name": "leader_elected", "parameters": {"topic": "orders", "partition": 0}},
         "delay_s": 0.5,
@@ -476,15 +483,21 @@ def test_a_plan_is_carried_out_as_it_was_written(invoke: Invoke, tmp_path: Path)
     [
         ("{", "is not a readable plan"),
         ("[]", "is not a plan: scenario is missing"),
-        ('{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": [5]}',
-         "one of its steps is not an object"),
-        ('{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": [{}]}',
-         "A step lacks its fault, target, hold_s"),
-        ('{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": '
-         '[{"fault": "broker_kill", "target": "all", "hold_s": "5s"}]}',
-         "must be a number of seconds"),
+        (
+            '{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": [5]}',
+            "one of its steps is not an object",
+        ),
+        (
+            '{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": [{}]}',
+            "A step lacks its fault, target, hold_s",
+        ),
+        (
+            '{"scenario": "mixed", "seed": 1, "duration_s": 9, "max_at_once": 1, "steps": '
+            '[{"fault": "broker_kill", "target": "all", "hold_s": "5s"}]}',
+            "must be a number of seconds",
+        ),
     ],
-)  # fmt: skip
+)
 def test_an_invalid_plan_is_rejected(
     invoke: Invoke, tmp_path: Path, text: str, sentence: str
 ) -> None:

@@ -108,8 +108,15 @@ def test_help_and_version_are_commands_too(invoke, words, same):
 
 def test_a_repeated_list_flag_adds_to_the_list(invoke, scenarios):
     invoke("plan", "--faults", "broker_kill,gc_pause", "--targets", "leader_of,id(2)")
-    invoke("plan", "--faults", "broker_kill", "--targets=leader_of", "--faults=gc_pause",
-           "--targets", "id(2)")  # fmt: skip
+    invoke(
+        "plan",
+        "--faults",
+        "broker_kill",
+        "--targets=leader_of",
+        "--faults=gc_pause",
+        "--targets",
+        "id(2)",
+    )
     invoke("plan", "undisturbed", "--bootstrap", "localhost:1", "--bootstrap", "localhost:2")
 
     assert scenarios[0].schedule == scenarios[1].schedule

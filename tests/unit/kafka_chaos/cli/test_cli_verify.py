@@ -46,12 +46,20 @@ def jobs(monkeypatch: pytest.MonkeyPatch) -> list[Sequence[Path]]:
             HistoryUnreadable("It is cut in half.")
             if path.name == "damaged"
             else Report(
-                run=path.name, scenario="mixed", seed=7, kafka="4.3.1", verdict=Verdict.INVALID,
-                reasons=("3 records are lost.",), anomalies={}, counts=Counts(), faults=(),
-                checkers={}, timing_s={},
+                run=path.name,
+                scenario="mixed",
+                seed=7,
+                kafka="4.3.1",
+                verdict=Verdict.INVALID,
+                reasons=("3 records are lost.",),
+                anomalies={},
+                counts=Counts(),
+                faults=(),
+                checkers={},
+                timing_s={},
             )
             for path in paths
-        ]  # fmt: skip
+        ]
 
     def verify_histories(
         paths: Sequence[Path], *, options: OpOptions, exact: bool, **_: Any
@@ -61,12 +69,17 @@ def jobs(monkeypatch: pytest.MonkeyPatch) -> list[Sequence[Path]]:
         bad = (Problem(line=1, words="no JSON"),)
         return [
             HistoryVerdict(
-                history=path.name, verdict=Verdict.VALID, reasons=(), anomalies={}, checkers={},
+                history=path.name,
+                verdict=Verdict.VALID,
+                reasons=(),
+                anomalies={},
+                checkers={},
                 described=FileSummary(path=path, problems=bad if path.stem == "malformed" else ()),
-                options=options, timing_s={},
+                options=options,
+                timing_s={},
             )
             for path in paths
-        ]  # fmt: skip
+        ]
 
     monkeypatch.setattr("kafka_chaos.campaigns.shared.single_run.verify_all", verify_all)
     monkeypatch.setattr("verifiers.op_history.job.verify_histories", verify_histories)
@@ -89,8 +102,13 @@ def test_folders_and_histories_come_back_in_the_order_of_their_paths(
     found = judge(folder, history, damaged, malformed, folder, empty)
 
     assert [path.document["run"] for path in found] == [
-        "run", "a", "damaged", "malformed", "run", "empty",
-    ]  # fmt: skip
+        "run",
+        "a",
+        "damaged",
+        "malformed",
+        "run",
+        "empty",
+    ]
     assert [path.code for path in found] == [1, 0, 3, 2, 1, 2]
     assert jobs == [[history, malformed], [folder, damaged]]
     assert found[2].document["verdict"] == "UNKNOWN"

@@ -28,9 +28,15 @@ def test_console_times_count_from_the_origin_in_run_json(tmp_path, clock, capsys
     run_dir = RunDir.create(tmp_path, scenario="mixed", seed=1)
     with console.live_progress() as progress:
         context = RunContext(
-            cluster=None, run_dir=run_dir, run_id="0", seed=1, topics=(),
-            phase=Phases(run_dir, progress), progress=progress, stop=threading.Event(),
-        )  # fmt: skip
+            cluster=None,
+            run_dir=run_dir,
+            run_id="0",
+            seed=1,
+            topics=(),
+            phase=Phases(run_dir, progress),
+            progress=progress,
+            stop=threading.Event(),
+        )
         progress.phase("start")
         clock.now_s = 119
         progress.say("brokers are up")

@@ -46,9 +46,18 @@ __all__ = ["any_version", "machine"]
 def report_of(path: Path, verdict: Verdict) -> Report:
     reasons = () if verdict is Verdict.VALID else ("because",)
     return Report(
-        run=path.name, scenario="mixed", seed=7, kafka="4.3.1", verdict=verdict, reasons=reasons,
-        anomalies={}, counts=Counts(), faults=(), checkers={"lost-write": "ran"}, timing_s={},
-    )  # fmt: skip
+        run=path.name,
+        scenario="mixed",
+        seed=7,
+        kafka="4.3.1",
+        verdict=verdict,
+        reasons=reasons,
+        anomalies={},
+        counts=Counts(),
+        faults=(),
+        checkers={"lost-write": "ran"},
+        timing_s={},
+    )
 
 
 @pytest.fixture

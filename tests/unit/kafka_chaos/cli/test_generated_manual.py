@@ -68,35 +68,85 @@ def test_every_example_fits_its_schema():
 @pytest.mark.parametrize(
     ("kind", "text", "is_valid"),
     [
-        *(("scenario", text, True) for text in (
-            "duration: 1m30s", "duration: 2 Minutes", "hold: 5-10s", "min_isr: 1", "acks: -1",
-            "acks: ALL", "faults: [Broker-Kill, 'partition(listener=replication)']", "kafka: 3.9.1",
-            "security: SASL_SSL", "broker-config: {num.io.threads: 2}", "idempotence: disabled",
-            "rate: 0.5", "seed: 7", "tick: 0s", "faults: none", STEP % "", "client: java:3.9.1",
-            "faults: broker_kill, gc_pause(share=0.5, nodes=1),partition",
-            "broker-config: {log.cleanup.policy: [compact, delete]}", APP % "default,idle-input",
-        )),
+        *(
+            ("scenario", text, True)
+            for text in (
+                "duration: 1m30s",
+                "duration: 2 Minutes",
+                "hold: 5-10s",
+                "min_isr: 1",
+                "acks: -1",
+                "acks: ALL",
+                "faults: [Broker-Kill, 'partition(listener=replication)']",
+                "kafka: 3.9.1",
+                "security: SASL_SSL",
+                "broker-config: {num.io.threads: 2}",
+                "idempotence: disabled",
+                "rate: 0.5",
+                "seed: 7",
+                "tick: 0s",
+                "faults: none",
+                STEP % "",
+                "client: java:3.9.1",
+                "faults: broker_kill, gc_pause(share=0.5, nodes=1),partition",
+                "broker-config: {log.cleanup.policy: [compact, delete]}",
+                APP % "default,idle-input",
+            )
+        ),
         # `validate` builds this adapter.
         nightly(("scenario", "client: sarama", True)),
-        *(("scenario", text, False) for text in (
-            "duraton: 1m", "duration: 60", "duration: soon", "acks: 2", "brokers: three", "{}",
-            "faults: broker_kil", "workload: send", "idempotence: maybe", "broker-config: [a]",
-            "rate: {a: {b: c}}", "hold: 5s-x", "- duration: 1m", "steps: []", STEP % ", for: 2s",
-            STEP % ", delay: 1s", "steps: [{fault: broker_kill, target: leader_of}]",
-            "steps: [{fault: broker_kill, target: lead, hold: 1s}]", "seed: abc", "client: saram",
-            "faults: broker_kill,partiton", APP % "[frozn]",
-        )),
-        *(("night", text, True) for text in (
-            "acks: [all, 1]", "kafka: {4.4.0: 3, 3.9.1: 1}", "duration: [1m, 2m]",
-            "broker-config: [[], [num.io.threads=2]]", "acks: [all, 1]\nexclude: [{acks: 1}]",
-        )),
-        *(("night", text, False) for text in (
-            "acks: [all, 2]", "acks: {all: often}", "acks: {al: 1}", "acks: [all, 1]\nakcs: 1",
-            "acks: [all, 1]\nexclude: all", "acks: [all, 1]\nseed: 1", "duration: [1m, 2]",
-            "acks: [all, 1]\nexclude: [{worklod: x}]",
-        )),
+        *(
+            ("scenario", text, False)
+            for text in (
+                "duraton: 1m",
+                "duration: 60",
+                "duration: soon",
+                "acks: 2",
+                "brokers: three",
+                "{}",
+                "faults: broker_kil",
+                "workload: send",
+                "idempotence: maybe",
+                "broker-config: [a]",
+                "rate: {a: {b: c}}",
+                "hold: 5s-x",
+                "- duration: 1m",
+                "steps: []",
+                STEP % ", for: 2s",
+                STEP % ", delay: 1s",
+                "steps: [{fault: broker_kill, target: leader_of}]",
+                "steps: [{fault: broker_kill, target: lead, hold: 1s}]",
+                "seed: abc",
+                "client: saram",
+                "faults: broker_kill,partiton",
+                APP % "[frozn]",
+            )
+        ),
+        *(
+            ("night", text, True)
+            for text in (
+                "acks: [all, 1]",
+                "kafka: {4.4.0: 3, 3.9.1: 1}",
+                "duration: [1m, 2m]",
+                "broker-config: [[], [num.io.threads=2]]",
+                "acks: [all, 1]\nexclude: [{acks: 1}]",
+            )
+        ),
+        *(
+            ("night", text, False)
+            for text in (
+                "acks: [all, 2]",
+                "acks: {all: often}",
+                "acks: {al: 1}",
+                "acks: [all, 1]\nakcs: 1",
+                "acks: [all, 1]\nexclude: all",
+                "acks: [all, 1]\nseed: 1",
+                "duration: [1m, 2]",
+                "acks: [all, 1]\nexclude: [{worklod: x}]",
+            )
+        ),
     ],
-)  # fmt: skip
+)
 def test_a_schema_agrees_with_validate(kind, text, is_valid, invoke, tmp_path):
     (tmp_path / "file.yaml").write_text(text)
 
@@ -109,13 +159,20 @@ def test_a_schema_agrees_with_validate(kind, text, is_valid, invoke, tmp_path):
     ("text", "is_valid"),
     [
         *((text, True) for text in ("", "- builtin", ENTRY % ", until: 2027-03-31, versions: 4.1")),
-        *((text, False) for text in (
-            "builtin", "- all", ENTRY % ", until: soon", ENTRY % ", reason: x",
-            "- {fingerprint: lost-write, why: x}", "- {fingerprint: lost-write-9893603c}",
-            "- {fingerprint: control-lost-write-9893603c, why: x}",
-        )),
+        *(
+            (text, False)
+            for text in (
+                "builtin",
+                "- all",
+                ENTRY % ", until: soon",
+                ENTRY % ", reason: x",
+                "- {fingerprint: lost-write, why: x}",
+                "- {fingerprint: lost-write-9893603c}",
+                "- {fingerprint: control-lost-write-9893603c, why: x}",
+            )
+        ),
     ],
-)  # fmt: skip
+)
 def test_the_schema_of_known_findings_agrees_with_their_reader(text, is_valid, tmp_path):
     (path := tmp_path / "known.yaml").write_text(text)
 

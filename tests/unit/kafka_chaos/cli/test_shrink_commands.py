@@ -27,8 +27,14 @@ def _releases(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
-FLAGS = {"kafka": "3.9.1", "duration": "90s", "hold": "4s-6s", "faults": "broker_kill",
-         "brokers": 4, "producers": 3}  # fmt: skip
+FLAGS = {
+    "kafka": "3.9.1",
+    "duration": "90s",
+    "hold": "4s-6s",
+    "faults": "broker_kill",
+    "brokers": 4,
+    "producers": 3,
+}
 
 
 def stored(store: Path, verdict: Verdict = Verdict.INVALID, **anomalies: Any) -> Path:

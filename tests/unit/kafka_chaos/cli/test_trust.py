@@ -214,7 +214,7 @@ PLANTED = Step(at_s=1, fault=OwnCommand("planted", "x", "y"), target=AllBrokers(
         {"choices": [["app_command", "planted"]]},
         {"steps": [step_json(PLANTED)]},
     ],
-)  # fmt: skip
+)
 def test_resumed_lanes_take_no_command_from_their_folder(invoke, tmp_path, monkeypatch, planted):
     def stop(*_, **__):
         raise EnvironmentBroken(STARTED)
@@ -256,6 +256,19 @@ def test_every_setting_with_free_text_needs_consent_or_is_known_to_be_harmless()
     unasked = {name for name in texts if not needing_consent(of_any(name))}
 
     assert unasked - {*_OF_FAULTS} == {
-        "agent_namespace", "api", "build", "chain", "kafka", "name", "only", "point", "service",
-        "topic", "until", "value", "without", "workload_name", "mirror_maker",
-    }  # fmt: skip
+        "agent_namespace",
+        "api",
+        "build",
+        "chain",
+        "kafka",
+        "name",
+        "only",
+        "point",
+        "service",
+        "topic",
+        "until",
+        "value",
+        "without",
+        "workload_name",
+        "mirror_maker",
+    }

@@ -35,14 +35,19 @@ def test_each_line_of_the_journal_is_a_row_with_the_time_of_the_wall(tmp_path: P
     journal = FaultJournal(tmp_path)
     injector = Injector(cluster=FakeCluster(), journal=journal)
     cut = Header(
-        fault_id="1", fault=Partition(listener="replication"), target="leader_of(orders, 0)",
-        at_s=1.0, hold_s=8.3 + 8.4,
-    )  # fmt: skip
+        fault_id="1",
+        fault=Partition(listener="replication"),
+        target="leader_of(orders, 0)",
+        at_s=1.0,
+        hold_s=8.3 + 8.4,
+    )
     entry = injector.inject(cut, injector.cluster.brokers[:2])
     assert entry is not None
     injector.heal(entry)
-    injector.refuse(Header(fault_id="2", fault=BrokerKill(), target="nobody", at_s=9, hold_s=1),
-                    ValueError("nobody was there, or \"so\""))  # fmt: skip
+    injector.refuse(
+        Header(fault_id="2", fault=BrokerKill(), target="nobody", at_s=9, hold_s=1),
+        ValueError('nobody was there, or "so"'),
+    )
     journal.close()
 
     rows = table(tmp_path)
@@ -54,8 +59,11 @@ def test_each_line_of_the_journal_is_a_row_with_the_time_of_the_wall(tmp_path: P
     assert tuple(rows[0]) == COLUMNS
     for row in rows[:3]:
         assert (row["fault"], row["target"], row["victims"], row["hold_s"]) == (
-            "partition(replication)", "leader_of(orders, 0)", "1 2", "16.7",
-        )  # fmt: skip
+            "partition(replication)",
+            "leader_of(orders, 0)",
+            "1 2",
+            "16.7",
+        )
     assert [row["observed"] for row in rows] == ["", "yes", "yes", "", ""]
     assert rows[1]["details"].startswith("{")
     assert rows[4]["details"] == 'nobody was there, or "so"'
@@ -127,9 +135,16 @@ def test_faults_are_sampled_for_a_day_on_the_topic_that_is_named(
     begun: Callable[..., tuple[OpenRun, Ended]],
 ) -> None:
     run, (code, out, err) = begun(
-        "--faults", "broker_kill,partition", "--seed", "3", "--topic", "payments",
-        "--print-bootstrap", "--topic-partitions", "2",
-    )  # fmt: skip
+        "--faults",
+        "broker_kill,partition",
+        "--seed",
+        "3",
+        "--topic",
+        "payments",
+        "--print-bootstrap",
+        "--topic-partitions",
+        "2",
+    )
 
     assert code == 0, err
     assert out == "127.0.0.1:9092,127.0.0.1:9093\n"

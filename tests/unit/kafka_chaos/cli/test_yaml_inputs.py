@@ -117,9 +117,10 @@ def test_the_units_of_a_duration_descend():
 
 
 @pytest.mark.parametrize(
-    ("read", "text"), [(flags_in, SCENARIO), (night_in, NIGHT), (known_findings, KNOWN)],
+    ("read", "text"),
+    [(flags_in, SCENARIO), (night_in, NIGHT), (known_findings, KNOWN)],
     ids=["scenario", "night", "known"],
-)  # fmt: skip
+)
 def test_a_corrupt_file_gives_a_result_or_an_error(tmp_path, read, text):
     random = Random(1)
     junk = [*"[]{}:,-?*&!|>'\"#\n\t\0~=é", "? [a]: ", "!!set ", "<<: ", ".nan", "null", "[[1]]", ""]
@@ -164,8 +165,11 @@ def test_only_a_switch_is_read_as_on_or_off(tmp_path):
     text = "<<: {app-input: no}\napp: true\nidempotence: no\napp-setup: [echo, yes]"
 
     assert flags_in(written(tmp_path, text)) == {
-        "app_input": "no", "app": "true", "idempotence": "off", "app_setup": "echo,yes",
-    }  # fmt: skip
+        "app_input": "no",
+        "app": "true",
+        "idempotence": "off",
+        "app_setup": "echo,yes",
+    }
 
 
 @pytest.mark.parametrize(
@@ -223,5 +227,8 @@ def test_a_kafka_property_gets_the_spelling_that_kafka_accepts(tmp_path):
     text = "broker-config: {a.enable: off, b.enable: True, c.bytes: 1_024, broker.rack: NO}"
 
     assert flags_in(written(tmp_path, text))["broker_config"] == [
-        "a.enable=false", "b.enable=true", "c.bytes=1024", "broker.rack=NO",
-    ]  # fmt: skip
+        "a.enable=false",
+        "b.enable=true",
+        "c.bytes=1024",
+        "broker.rack=NO",
+    ]

@@ -115,9 +115,12 @@ def test_plan_shows_the_faults_without_running_the_program(invoke, no_engine, tm
 
 def test_a_night_may_test_a_program(tmp_path):
     night = {
-        "app": "./billing", "app-input": "a", "app-output": "b,c", "kafka": ["4.3.1", "4.4.0"],
+        "app": "./billing",
+        "app-input": "a",
+        "app-output": "b,c",
+        "kafka": ["4.3.1", "4.4.0"],
         "guarantee": ["at-least-once", "exactly-once"],
-    }  # fmt: skip
+    }
     (tmp_path / "night.yaml").write_text(yaml.safe_dump(night))
 
     assert describe_night(read_night(tmp_path / "night.yaml", below=RunSettings(), seed=1)) == (

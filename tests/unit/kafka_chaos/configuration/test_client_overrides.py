@@ -137,6 +137,9 @@ def test_librdkafka_accepts_both_ends_of_every_range(side, base):
 
     # These have a lower bound that depends on another setting.
     assert rejected <= {
-        "reconnect.backoff.max.ms", "retry.backoff.max.ms", "socket.timeout.ms",
-        "request.timeout.ms", "heartbeat.interval.ms",
-    }  # fmt: skip
+        "reconnect.backoff.max.ms",
+        "retry.backoff.max.ms",
+        "socket.timeout.ms",
+        "request.timeout.ms",
+        "heartbeat.interval.ms",
+    }

@@ -101,9 +101,14 @@ def test_a_duration_that_is_too_short_is_named(duration):
 @pytest.mark.parametrize(
     "flags",
     [
-        (), ("--duration", "20m"), ("--app-instances", "1"), ("--security", "ssl"), ONE_BROKER,
-        PODS, ("--bootstrap", "127.0.0.1:1"),
+        (),
+        ("--duration", "20m"),
+        ("--app-instances", "1"),
+        ("--security", "ssl"),
+        ONE_BROKER,
+        PODS,
+        ("--bootstrap", "127.0.0.1:1"),
     ],
-)  # fmt: skip
+)
 def test_a_checklist_that_can_be_tried_has_no_gap(flags):
     assert validate(*PROGRAM, *flags)[1]["gaps"] == []

@@ -22,17 +22,37 @@ from tests.scenarios import configured, in_format_1
 
 EVERYTHING = dict(
     cluster={
-        "kafka": "3.9.1", "brokers": 4, "controllers": 1, "metadata": "kraft", "heap_mib": 300,
-        "features": (("metadata.version", 20),), "config": (("num.io.threads", "2"),),
+        "kafka": "3.9.1",
+        "brokers": 4,
+        "controllers": 1,
+        "metadata": "kraft",
+        "heap_mib": 300,
+        "features": (("metadata.version", 20),),
+        "config": (("num.io.threads", "2"),),
     },
     contract={
-        "acks": "1", "min_isr": 1, "replication_factor": 2, "idempotence": False, "retries": 3,
-        "max_in_flight": 2, "linger_ms": 1.5, "batch_size_bytes": 9000,
-        "delivery_timeout_ms": 20_000, "request_timeout_ms": 4_000, "unclean_election": True,
+        "acks": "1",
+        "min_isr": 1,
+        "replication_factor": 2,
+        "idempotence": False,
+        "retries": 3,
+        "max_in_flight": 2,
+        "linger_ms": 1.5,
+        "batch_size_bytes": 9000,
+        "delivery_timeout_ms": 20_000,
+        "request_timeout_ms": 4_000,
+        "unclean_election": True,
     },
     workload={
-        "partitions": 5, "producers": 1, "consumers": 1, "subscribers": 0, "rate_per_s": 70,
-        "record_size_bytes": 200, "partitioning": "hash", "compression": "lz4", "headers": 2,
+        "partitions": 5,
+        "producers": 1,
+        "consumers": 1,
+        "subscribers": 0,
+        "rate_per_s": 70,
+        "record_size_bytes": 200,
+        "partitioning": "hash",
+        "compression": "lz4",
+        "headers": 2,
         "seek_s": 3.0,
     },
     faults=("broker_kill", "link(direction=forth,min_bytes=200)", "power_loss(topic=orders)"),
@@ -41,7 +61,7 @@ EVERYTHING = dict(
     available_within_s=30,
     lease_margin_s=12,
     client="librdkafka:2.13.0",
-)  # fmt: skip
+)
 
 
 def folder_of(run: Run, store: Path, *, seed: int = 7) -> RunDir:
@@ -158,8 +178,11 @@ def test_values_are_read_as_the_types_of_their_fields() -> None:
     values = {"acks": "all", "min_isr": "2", "idempotence": "on", "linger_ms": "1.5"}
 
     assert field_values(Contract, values, owner="The contract") == {
-        "acks": "all", "min_isr": 2, "idempotence": True, "linger_ms": 1.5,
-    }  # fmt: skip
+        "acks": "all",
+        "min_isr": 2,
+        "idempotence": True,
+        "linger_ms": 1.5,
+    }
 
 
 @pytest.mark.parametrize(

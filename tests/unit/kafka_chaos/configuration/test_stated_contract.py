@@ -90,8 +90,10 @@ def test_the_weakest_setting_of_a_compose_file_counts(invoke):
 
     assert code == 0, err
     assert {name: each["value"] for name, each in json.loads(out)["contract"].items()} == {
-        "replication_factor": 2, "min_isr": 1, "unclean_election": True,
-    }  # fmt: skip
+        "replication_factor": 2,
+        "min_isr": 1,
+        "unclean_election": True,
+    }
     assert f"{MIN_ISR}=1 in c.yaml (k2), which is weaker than {MIN_ISR}=2 in c.yaml (k1)" in err
 
 

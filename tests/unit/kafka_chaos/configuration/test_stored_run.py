@@ -170,9 +170,10 @@ def test_a_run_of_format_1_is_repeated_with_the_settings_that_it_stored(name, tm
     new = in_format_1(document_of(again))
     for part in ("cluster", "contract", "workload"):
         assert new[part].items() >= {
-            (key, value) for key, value in old[part].items()
+            (key, value)
+            for key, value in old[part].items()
             if isinstance(value, str | int | float) and key != "cgroup_access"
-        }  # fmt: skip
+        }
     assert steps_in(plan_json(again, seed)) == steps_in((run_dir.path / "plan.json").read_text())
 
 

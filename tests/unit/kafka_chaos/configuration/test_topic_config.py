@@ -56,8 +56,11 @@ def test_a_retention_that_the_run_cannot_reach_suits_any_workload(workload):
         (["cleanup.policy=compact"], {}, "use --workload compacted"),
         (["cleanup.policy=compact,delete"], {"workload": "retention"}, "use --workload compacted"),
         (["cleanup.policy=delete"], {"workload": "compacted"}, "it needs compact"),
-        (["cleanup.policy=compact,delete", "retention.ms=5000"], {"workload": "compacted"},
-         "may expire"),
+        (
+            ["cleanup.policy=compact,delete", "retention.ms=5000"],
+            {"workload": "compacted"},
+            "may expire",
+        ),
         (["retention.ms=5000"], {"workload": "transactional"}, "may expire"),
         (["retention.bytes=1000000"], {"workload": "consumer_group"}, "may expire"),
         (["retention.ms=5000"], {"acks": "0"}, "cannot be told from a lost one"),
@@ -80,7 +83,7 @@ def test_a_retention_that_the_run_cannot_reach_suits_any_workload(workload):
         ([], {"workload": "compacted", "kafka": "0.10.2.2"}, "0.11 or later"),
         ([], {"workload": "compacted", "acks": "0"}, "needs the offset"),
     ],
-)  # fmt: skip
+)
 def test_unverifiable_topic_settings_are_rejected_before_the_start(config, flags, message):
     with pytest.raises(UsageError, match=message):
         run_of(*config, **flags)

@@ -46,4 +46,4 @@ def test_a_single_broker_is_queried_at_most_twice_a_second(
     assert min(later - earlier for earlier, later in pairwise(asked_s)) >= 0.5
     assert [(note.event, note.begun_ns, note.met) for note in notes] == [
         ("wait", begun_ns, True),
-    ]  # fmt: skip
+    ]

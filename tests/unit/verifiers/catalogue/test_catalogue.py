@@ -202,11 +202,16 @@ def test_a_frequent_kind_leaves_examples_of_a_rare_one_to_match():
 def test_examples_beyond_the_first_32_do_not_change_a_fingerprint():
     faults = tuple(
         VerifiedFault(
-            id=name, name=name, target="", victims=(1,), injected_at_s=at_s, healed_at_s=at_s + 2,
+            id=name,
+            name=name,
+            target="",
+            victims=(1,),
+            injected_at_s=at_s,
+            healed_at_s=at_s + 2,
             proven=True,
         )
         for name, at_s in (("broker_kill", 9.0), ("partition", 99.0))
-    )  # fmt: skip
+    )
 
     def causes(*kinds):
         found = AnomalyFinding(count=40, examples=tuple(replace(EXAMPLE, kind=k) for k in kinds))

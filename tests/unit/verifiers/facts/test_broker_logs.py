@@ -52,9 +52,12 @@ def read(path, logs, faults=()):
         (path / f"cluster/broker-{node}/server.log").write_bytes(server_log(*entries))
     journal = parse_faults([line for n, fault in enumerate(faults) for line in fault.lines(n)])
     run = RunInput(
-        path=path, info=RunInfo(cluster=ClusterInfo(brokers=3)), contract=Contract(),
-        journal=tuple(journal), origin_ns=ORIGIN_NS,
-    )  # fmt: skip
+        path=path,
+        info=RunInfo(cluster=ClusterInfo(brokers=3)),
+        contract=Contract(),
+        journal=tuple(journal),
+        origin_ns=ORIGIN_NS,
+    )
     return run, read_node_logs(run, BROKER_CLOCK)
 
 
@@ -79,16 +82,24 @@ TRUNCATED = (
         ("ERROR Uncaught exception in thread 'io-1': (org.apache.kafka.X)", ("uncaught", "io-1")),
         ("ERROR Uncaught exception in io-1:  (org.apache.kafka.X)", ("uncaught", "io-1")),
         ("ERROR Encountered fatal fault: raft IO (org.apache.kafka.X)", ("fatal-fault", "raft IO")),
-        (FETCHER_DIES + trace("java.lang.OutOfMemoryError: Java heap space"),
-         ("resources", "ReplicaFetcher replicaId=1, leaderId=2, fetcherId=0")),
+        (
+            FETCHER_DIES + trace("java.lang.OutOfMemoryError: Java heap space"),
+            ("resources", "ReplicaFetcher replicaId=1, leaderId=2, fetcherId=0"),
+        ),
         (LOAD_FAILS + trace(), ("group", "__consumer_offsets-3")),
-        (LOAD_FAILS.replace("consumer_offsets", "share_group_state"),
-         ("share", "__share_group_state-3")),
+        (
+            LOAD_FAILS.replace("consumer_offsets", "share_group_state"),
+            ("share", "__share_group_state-3"),
+        ),
         (INLINE.format("java.io.EOFException"), ("log-changed", "__consumer_offsets-3")),
-        ("ERROR [Manager 1]: Error in loading offsets from [__consumer_offsets,7] (kafka.X)",
-         ("group", "__consumer_offsets-7")),
-        ("ERROR Error loading transactions from transaction log __transaction_state-0 (kafka.X)",
-         ("transaction", "__transaction_state-0")),
+        (
+            "ERROR [Manager 1]: Error in loading offsets from [__consumer_offsets,7] (kafka.X)",
+            ("group", "__consumer_offsets-7"),
+        ),
+        (
+            "ERROR Error loading transactions from transaction log __transaction_state-0 (kafka.X)",
+            ("transaction", "__transaction_state-0"),
+        ),
         (GOES_OFFLINE, ("failed", "/data/2")),
         ("ERROR Uncaught exception in scheduled task 'flush-log' (kafka.X)" + trace(), None),
         ("ERROR Processor got uncaught exception. (kafka.network.Processor)" + trace(), None),
@@ -96,7 +107,7 @@ TRUNCATED = (
         (LOAD_FAILS + trace(NOT_LEADER), None),
         (INLINE.format(NOT_LEADER), None),
     ],
-)  # fmt: skip
+)
 def test_the_messages_of_each_version_are_recognised(tmp_path, line, expected):
     found = [(row["kind"], row["subject"]) for row in failures(tmp_path, (20, line))]
 
@@ -143,16 +154,25 @@ def test_exceptions_are_grouped_by_stack_with_programming_errors_first(tmp_path)
     wrapped = trace("java.util.concurrent.CompletionException: x", "kafka.Outer.run")
     cause = wrapped + trace("Caused by: java.lang.NullPointerException: b", "kafka.A.lambda$f$1", 8)
     logs = {
-        1: [(5, ERROR + cause), (20, ERROR + trace("org.apache.kafka.common.KafkaException")),
-            (30, ERROR + cause), (40, SIGTERM), (41, ERROR + trace())],
+        1: [
+            (5, ERROR + cause),
+            (20, ERROR + trace("org.apache.kafka.common.KafkaException")),
+            (30, ERROR + cause),
+            (40, SIGTERM),
+            (41, ERROR + trace()),
+        ],
         2: [(25, ERROR + trace("java.lang.NullPointerException: a", "kafka.A.lambda$f$2", 9))],
-    }  # fmt: skip
+    }
 
     first, second, third = exceptions(tmp_path, logs)
 
     assert (first.exception, first.frames, first.count, first.nodes, round(first.first_s)) == (
-        "java.lang.NullPointerException", ("kafka.A.lambda$f",), 2, (1, 2), 15
-    )  # fmt: skip
+        "java.lang.NullPointerException",
+        ("kafka.A.lambda$f",),
+        2,
+        (1, 2),
+        15,
+    )
     assert first.message == "Request failed (kafka.server.KafkaApis): a"
     assert (second.id.partition("-")[0], second.is_programming_error) == ("KafkaException", False)
     assert (third.is_programming_error, third.only_in_shutdown) == (True, True)
@@ -245,14 +265,18 @@ def leaderless(path, logs=(), faults=(), exits=(), voters=(1, 2, 3), voter_sets=
     run, entries = read(path, logs, faults)
     nodes = tuple(
         NodeProcesses(
-            node=node, service="", running=True, container=ContainerState(running=True),
+            node=node,
+            service="",
+            running=True,
+            container=ContainerState(running=True),
             exits=tuple(
                 ProcessExit(status=137, from_ns=ns(at_s), to_ns=ns(at_s))
-                for ended, at_s in exits if ended == node
+                for ended, at_s in exits
+                if ended == node
             ),
         )
         for node in logs
-    )  # fmt: skip
+    )
     PROCESSES.write(path, Processes(asked_ns=ns(200), nodes=nodes))
     if voters:
         QUORUM.write(path, Quorum(voters=tuple(VoterState(node=n, service="") for n in voters)))
@@ -327,9 +351,13 @@ def test_a_rejection_between_an_election_and_the_resignation_is_that_of_a_depose
 
 @pytest.mark.parametrize(
     ("state", "name", "count"),
-    [("COMPLETE_ABORT", "a", 1), ("PrepareAbort", "a", 1), ("COMPLETE_COMMIT", "a", 0),
-     ("COMPLETE_ABORT", "c", 0)],
-)  # fmt: skip
+    [
+        ("COMPLETE_ABORT", "a", 1),
+        ("PrepareAbort", "a", 1),
+        ("COMPLETE_COMMIT", "a", 0),
+        ("COMPLETE_ABORT", "c", 0),
+    ],
+)
 def test_only_the_rejection_of_a_clients_own_aborted_transaction_is_recorded_as_an_abort(
     tmp_path, state, name, count
 ):

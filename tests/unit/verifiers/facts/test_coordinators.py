@@ -39,18 +39,29 @@ def known(path: Path) -> dict[str, TransactionalId]:
 @pytest.mark.parametrize("version", [0, 1])
 def test_a_state_is_read_in_both_versions(tmp_path: Path, version: int) -> None:
     value = state(
-        producer=9, epoch=3, status=ONGOING, partitions=ONGOING_IN, begun_ms=5000, updated_ms=6000,
-        timeout_ms=1234, version=version,
-    )  # fmt: skip
+        producer=9,
+        epoch=3,
+        status=ONGOING,
+        partitions=ONGOING_IN,
+        begun_ms=5000,
+        updated_ms=6000,
+        timeout_ms=1234,
+        version=version,
+    )
     write_coordinators(tmp_path, batch(0, [(key("one"), value)]))
 
     assert known(tmp_path) == {
         "one": TransactionalId(
-            name="one", producer_id=9, producer_epoch=3, timeout_ms=1234, state="Ongoing",
+            name="one",
+            producer_id=9,
+            producer_epoch=3,
+            timeout_ms=1234,
+            state="Ongoing",
             partitions=frozenset({("orders", 0), ("orders", 2), ("other", 1)}),
-            updated_ms=6000, begun_ms=5000,
+            updated_ms=6000,
+            begun_ms=5000,
         )
-    }  # fmt: skip
+    }
 
 
 @pytest.mark.parametrize("version", [0, 1])

@@ -198,12 +198,17 @@ def test_a_lost_group_coordinator_is_found_in_the_zookeeper_timeline(tmp_path):
     story = Story(path=tmp_path, clients=[{"process": 200, "mode": "subscribe"}]).fault(20, 30, 1)
     lines = [
         {
-            "topic": OFFSETS_TOPIC, "partition": 0, "leader": leader, "isr": [leader],
-            "version": version, "time_ns": at_s * S, "asked_ns": at_s * S,
+            "topic": OFFSETS_TOPIC,
+            "partition": 0,
+            "leader": leader,
+            "isr": [leader],
+            "version": version,
+            "time_ns": at_s * S,
+            "asked_ns": at_s * S,
             "held_ns": (at_s - 1) * S,
         }
         for at_s, leader, version in ((1, 1, 0), (26, 2, 1), (90, 2, 1))
-    ]  # fmt: skip
+    ]
     (tmp_path / INTERNAL_TIMELINE.name).write_text(
         "".join(json.dumps(line) + "\n" for line in lines)
     )

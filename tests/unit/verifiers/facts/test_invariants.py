@@ -25,9 +25,16 @@ def ns(seconds):
 
 def state(at_s, leader, isr, epoch=0, elr=()):
     return CommittedState(
-        leader=leader, isr=isr, replicas=(1, 2, 3), elr=elr, leader_epoch=epoch, after_ns=ns(at_s),
-        from_ns=ns(at_s), to_ns=ns(100), joins_next=True,
-    )  # fmt: skip
+        leader=leader,
+        isr=isr,
+        replicas=(1, 2, 3),
+        elr=elr,
+        leader_epoch=epoch,
+        after_ns=ns(at_s),
+        from_ns=ns(at_s),
+        to_ns=ns(100),
+        joins_next=True,
+    )
 
 
 def read(broker, at_s, end, until_s=None, **more):
@@ -49,10 +56,11 @@ def history(*facts):
     )
     ends = [*(each.after_ns for each in states[1:]), ns(100)]
     return PartitionHistory(
-        tp=("orders", 0), damage=damage,
+        tp=("orders", 0),
+        damage=damage,
         states=[replace(each, to_ns=end) for each, end in zip(states, ends, strict=False)],
         readings={node: [each for each in readings if each.broker == node] for node in (1, 2, 3)},
-    )  # fmt: skip
+    )
 
 
 def kinds(check, facts, *more, **options):
@@ -102,17 +110,21 @@ FIVE_COMMITTED = (state(1, 1, (1, 2)), read(1, 10, 5, isr=(1, 2)))
     own_disk_wiped=([wiped(2, 11), read(2, 13, 0)], ""),
     other_disk_wiped=([wiped(3, 11), read(2, 13, 0)], "past-isr"),
     wiped_and_rejoined=(
-        [wiped(2, 11), state(13, 1, (1,)), state(20, 1, (1, 2)), read(2, 21, 4)], "joined"
+        [wiped(2, 11), state(13, 1, (1,)), state(20, 1, (1, 2)), read(2, 21, 4)],
+        "joined",
     ),
     wiped_leader_replays_its_old_epoch=(
         [
-            wiped(1, 11), state(11.5, None, (1,), 1), read(1, 12.5, 0, isr=(1, 2)),
-            state(13, 1, (1, 2), 2), read(2, 21, 0),
+            wiped(1, 11),
+            state(11.5, None, (1,), 1),
+            read(1, 12.5, 0, isr=(1, 2)),
+            state(13, 1, (1, 2), 2),
+            read(2, 21, 0),
         ],
         "",
     ),
     wiped_leader_returns=([wiped(1, 11), state(13, 1, (1, 2), 1), read(2, 21, 0)], ""),
-)  # fmt: skip
+)
 def test_members_have_the_committed_records(facts, expected):
     assert kinds(offsets.check_members, [*FIVE_COMMITTED, *facts]) == expected
 
@@ -205,9 +217,13 @@ def test_the_cleaner_stays_below_the_high_watermark(facts, expected):
 def test_acknowledged_deletions_have_reached_the_live_replicas(facts, expected):
     start, is_alive = facts
     request = LogStart(
-        event="delete-confirmed", topic="orders", partition=0, offset=3, asked_ns=ns(20),
+        event="delete-confirmed",
+        topic="orders",
+        partition=0,
+        offset=3,
+        asked_ns=ns(20),
         answered_ns=ns(21),
-    )  # fmt: skip
+    )
     facts = [*FIVE_COMMITTED, read(2, 21.5, 5, start=start)]
 
     assert kinds(removals.check_deletions, facts, [request], lambda *_: is_alive) == expected
@@ -282,10 +298,11 @@ def test_replicas_derive_the_same_state_from_the_same_log(facts, expected):
 
 
 @cases(
-    current=({"expiry": ns(21)}, "producers"), expires_in_between=({"expiry": ns(19)}, ""),
+    current=({"expiry": ns(21)}, "producers"),
+    expires_in_between=({"expiry": ns(19)}, ""),
     earlier_release=({"expiry": ""}, "producers"),
     other_part=({"expiry": ns(19), "stable": 4}, "last-stable-offset"),
-)  # fmt: skip
+)
 def test_a_producer_may_expire_between_two_readings(tmp_path, facts, expected):
     (file := tmp_path / "states").write_text(
         f"D orders-0 {ns(10)} 5 0 7:0:4:-1 none 0:0 5 {facts['expiry']} .\n"
@@ -327,9 +344,15 @@ def test_a_join_late_in_its_batch_counts_once_the_batch_is_written(
 def test_the_history_before_a_damage_begins_when_the_partition_had_last_recovered():
     whole = (1, 2, 3)
     earlier = (
-        state(1, 1, whole), wiped(1, 5), state(7, 2, (2, 3), 1), state(9, 2, whole, 1),
-        state(12, 2, whole, 1), state(20, 2, whole, 1), wiped(2, 30), state(32, 3, (1, 3), 2),
-    )  # fmt: skip
+        state(1, 1, whole),
+        wiped(1, 5),
+        state(7, 2, (2, 3), 1),
+        state(9, 2, whole, 1),
+        state(12, 2, whole, 1),
+        state(20, 2, whole, 1),
+        wiped(2, 30),
+        state(32, 3, (1, 3), 2),
+    )
     last = (read(3, 50, 5, isr=(1, 3), epoch=2), read(1, 51, 4), wiped(3, 60))
     findings = Findings()
 

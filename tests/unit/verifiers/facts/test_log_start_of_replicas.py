@@ -19,9 +19,18 @@ def test_a_stale_checkpoint_is_advanced_only_on_two_pieces_of_evidence(
     epochs, leader_start, expected
 ):
     replica = Replica(
-        broker=1, topic="orders", partition=0, segments=(), sizes_bytes=(), epochs=epochs,
-        high_watermark=None, recovery_point=None, log_start=1742, in_sync=True, leads=False,
-    )  # fmt: skip
+        broker=1,
+        topic="orders",
+        partition=0,
+        segments=(),
+        sizes_bytes=(),
+        epochs=epochs,
+        high_watermark=None,
+        recovery_point=None,
+        log_start=1742,
+        in_sync=True,
+        leads=False,
+    )
 
     assert with_current_start(replica, leader_start).log_start == expected
 
@@ -37,9 +46,18 @@ def test_a_stale_checkpoint_is_advanced_only_on_two_pieces_of_evidence(
 )
 def test_a_replica_may_start_above_its_leader_only_if_a_record_explains_it(line, expected):
     replica = Replica(
-        broker=1, topic="t", partition=0, segments=(), sizes_bytes=(), epochs=None,
-        high_watermark=None, recovery_point=None, log_start=0, in_sync=True, leads=False,
-    )  # fmt: skip
+        broker=1,
+        topic="t",
+        partition=0,
+        segments=(),
+        sizes_bytes=(),
+        epochs=None,
+        high_watermark=None,
+        recovery_point=None,
+        log_start=0,
+        in_sync=True,
+        leads=False,
+    )
     common = {"topic": "t", "partition": 0, "offset": 2203, "asked_ns": 0, "answered_ns": 0}
 
     assert highest_start(replica, 1800, [LogStart(**common | line)]) == expected

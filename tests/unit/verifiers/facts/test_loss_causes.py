@@ -134,10 +134,18 @@ def test_after_a_leaderless_period_the_log_continues_at_the_next_leaders_offset(
 ) -> None:
     told = Story(path=tmp_path).state(0, 1, ALL).state(10, None, (1,)).state(20, 1, (1,))
     replica = Replica(
-        broker=1, topic="orders", partition=0, segments=(), sizes_bytes=(),
-        epochs=((0, 0), (2, 40)), high_watermark=None, recovery_point=None, log_start=0,
-        in_sync=True, leads=True,
-    )  # fmt: skip
+        broker=1,
+        topic="orders",
+        partition=0,
+        segments=(),
+        sizes_bytes=(),
+        epochs=((0, 0), (2, 40)),
+        high_watermark=None,
+        recovery_point=None,
+        log_start=0,
+        in_sync=True,
+        leads=True,
+    )
 
     (row,) = loss_causes(told.events(), [replica])
 
@@ -163,10 +171,18 @@ def test_an_epoch_that_starts_at_a_faults_truncation_does_not_bound_the_earlier_
 ) -> None:
     states: list[State] = [(0, 1, ALL), (10, 2, (2,)), (20, None, (2,)), (30, 2, (2,))]
     replica = Replica(
-        broker=2, topic="orders", partition=0, segments=(), sizes_bytes=(),
-        epochs=((0, 0), (3, 40)), high_watermark=None, recovery_point=None, log_start=0,
-        in_sync=True, leads=True,
-    )  # fmt: skip
+        broker=2,
+        topic="orders",
+        partition=0,
+        segments=(),
+        sizes_bytes=(),
+        epochs=((0, 0), (3, 40)),
+        high_watermark=None,
+        recovery_point=None,
+        log_start=0,
+        in_sync=True,
+        leads=True,
+    )
 
     row, *_ = loss_causes(story(tmp_path, 2, states, [cut]).events(), [replica])
 

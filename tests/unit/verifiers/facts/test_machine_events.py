@@ -137,8 +137,20 @@ def test_the_machine_permits_nothing_and_affects_only_time_limits():
     }
 
     timed = (
-        "unavailable", "isr-not-whole", "hanging-transaction", "group-stuck", "share-undelivered",
-        "operation-stuck", "app-stuck", "double-owner", "static-reassignment", "deadlock",
-        "quorum-leaderless", "app-result", "client-stuck", "consume-repeat", "mirror-stuck",
-    )  # fmt: skip
+        "unavailable",
+        "isr-not-whole",
+        "hanging-transaction",
+        "group-stuck",
+        "share-undelivered",
+        "operation-stuck",
+        "app-stuck",
+        "double-owner",
+        "static-reassignment",
+        "deadlock",
+        "quorum-leaderless",
+        "app-result",
+        "client-stuck",
+        "consume-repeat",
+        "mirror-stuck",
+    )
     assert rulings == {(name, "UNKNOWN") for name in timed}

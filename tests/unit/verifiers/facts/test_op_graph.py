@@ -14,18 +14,23 @@ from verifiers.op_history.cycles import search_edges
 
 SCHEMA = pa.schema(
     [
-        ("run", pa.int32()), ("kind", pa.string()), ("key", pa.string()), ("value", pa.int64()),
+        ("run", pa.int32()),
+        ("kind", pa.string()),
+        ("key", pa.string()),
+        ("value", pa.int64()),
         ("next_value", pa.int64()),
         *(
             (f"{end}_{name}", kind)
             for end in ("from", "to")
             for name, kind in (
-                ("op", pa.int64()), ("mop", pa.int32()), ("ok", pa.bool_()),
+                ("op", pa.int64()),
+                ("mop", pa.int32()),
+                ("ok", pa.bool_()),
                 ("invoked", pa.int64()),
             )
         ),
     ]
-)  # fmt: skip
+)
 
 
 def table_of(*pasts: Past, ww_deps: bool = True) -> pa.Table:

@@ -59,11 +59,18 @@ def kinds(story, lines):
         ),
     ],
     ids=[
-        "never read", "not read at the end", "not healthy for long enough", "never applied",
-        "completed late", "wrong in an unhealthy cluster", "leadership need not last",
-        "election without effect", "election repeated", "cancelled, in another order",
+        "never read",
+        "not read at the end",
+        "not healthy for long enough",
+        "never applied",
+        "completed late",
+        "wrong in an unhealthy cluster",
+        "leadership need not last",
+        "election without effect",
+        "election repeated",
+        "cancelled, in another order",
     ],
-)  # fmt: skip
+)
 def test_the_outcome_of_a_change(tmp_path, lines, expected):
     assert kinds(Story(path=tmp_path), lines) == expected
 

@@ -35,10 +35,15 @@ class Container:
     def __init__(self, **state: Any) -> None:
         self.attrs = {
             "State": {
-                "Running": True, "ExitCode": 0, "OOMKilled": False, "Error": "",
-                "StartedAt": "then", "FinishedAt": "never", **state,
+                "Running": True,
+                "ExitCode": 0,
+                "OOMKilled": False,
+                "Error": "",
+                "StartedAt": "then",
+                "FinishedAt": "never",
+                **state,
             }
-        }  # fmt: skip
+        }
 
     def reload(self) -> None:
         return
@@ -115,8 +120,12 @@ def run_of(
     (home / "server.log").write_text(log)
     nodes = [
         {
-            "node": node, "service": f"broker-{node}", "kind": "broker", "running": True,
-            "why": why, "container": container,
+            "node": node,
+            "service": f"broker-{node}",
+            "kind": "broker",
+            "running": True,
+            "why": why,
+            "container": container,
             "exits": [
                 {"pid": 1, "status": status, "from_ns": round(at * S), "to_ns": round(at * S) + 1}
                 for ended, at, status in exits
@@ -124,7 +133,7 @@ def run_of(
             ],
         }
         for node in (1, 2)
-    ]  # fmt: skip
+    ]
     document = {"schema": 1, "asked_ns": 100 * S, "answered_ns": 100 * S, "nodes": nodes}
     (path / "cluster" / "processes.json").write_text(json.dumps(document))
     (path / "faults.jsonl").write_text("".join(json.dumps(line) + "\n" for line in faults))
@@ -147,9 +156,13 @@ def kill(
     *victims: int, since: float, until: float | None = None, stops: bool = True, fault_id: str = "1"
 ) -> list[dict[str, Any]]:
     decided = {
-        "id": fault_id, "event": "decided", "time_ns": round(since * S), "fault": "any",
-        "victims": list(victims), "traits": {"stops_process": stops},
-    }  # fmt: skip
+        "id": fault_id,
+        "event": "decided",
+        "time_ns": round(since * S),
+        "fault": "any",
+        "victims": list(victims),
+        "traits": {"stops_process": stops},
+    }
     healed = {"id": fault_id, "event": "healed", "time_ns": round((until or 0) * S)}
     return [decided] if until is None else [decided, healed]
 
@@ -235,9 +248,17 @@ def test_exits_before_the_load_are_not_counted(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("status", "kind"),
-    [(0, "exited"), (1, "exited"), (3, "exited"), (134, "crashed"), (139, "crashed"),
-     (137, "killed"), (143, "terminated"), (130, "terminated")],
-)  # fmt: skip
+    [
+        (0, "exited"),
+        (1, "exited"),
+        (3, "exited"),
+        (134, "crashed"),
+        (139, "crashed"),
+        (137, "killed"),
+        (143, "terminated"),
+        (130, "terminated"),
+    ],
+)
 def test_an_exit_status_reports_how_a_process_ended(tmp_path: Path, status: int, kind: str) -> None:
     (row,) = run_of(tmp_path, (1, 30, status))
 
@@ -317,9 +338,13 @@ def test_a_node_that_could_not_be_queried_is_reported(tmp_path: Path) -> None:
 
 def test_a_container_that_ended_is_reported(tmp_path: Path) -> None:
     state = {
-        "running": False, "exit_code": 137, "oom_killed": True, "started_at": "then",
-        "finished_at": "now", "error": "",
-    }  # fmt: skip
+        "running": False,
+        "exit_code": 137,
+        "oom_killed": True,
+        "started_at": "then",
+        "finished_at": "now",
+        "error": "",
+    }
 
     rows = run_of(tmp_path, container=state)
 

@@ -25,9 +25,15 @@ SHORT = {"topic": "orders", "partition": 0, "leader": 1, "isr": [1, 2], "replica
 
 def meta(*partitions: dict[str, Any], **more: Any):
     known = {
-        "bound_s": 120.0, "from_ns": 0, "to_ns": 120 * S, "left_down": [], "answered": True,
-        "whole": False, "unregistered": [], "partitions": list(partitions),
-    }  # fmt: skip
+        "bound_s": 120.0,
+        "from_ns": 0,
+        "to_ns": 120 * S,
+        "left_down": [],
+        "answered": True,
+        "whole": False,
+        "unregistered": [],
+        "partitions": list(partitions),
+    }
     return info_of({"recovery": {**known, **more}}).recovery
 
 

@@ -66,7 +66,8 @@ REACHED: dict[str, Tell] = {
     ),
     "isr-at-minimum": lambda s: s.state(0, 1, (1, 2, 3)).state(10, 1, (1, 2)),
     "isr-below-minimum": lambda s: (
-        s.state(0, 1, (1, 2, 3)).state(10, 1, (1,))
+        s.state(0, 1, (1, 2, 3))
+        .state(10, 1, (1,))
         .send(11, 12, kind="info", error="NOT_ENOUGH_REPLICAS")
     ),
     "isr-of-one": lambda s: s.state(0, 1, (1, 2, 3)).state(10, 1, (1,)),
@@ -78,30 +79,35 @@ REACHED: dict[str, Tell] = {
         22, 3, "[LogLoader partition=orders-1, dir=/d] Recovering unflushed segment 0."
     ),
     "fault-during-recovery": lambda s: (
-        s.state(0, 1, (1, 2, 3)).fault(5, 9, 2).state(8, 1, (1, 3)).fault(10, 12, 3)
+        s.state(0, 1, (1, 2, 3))
+        .fault(5, 9, 2)
+        .state(8, 1, (1, 3))
+        .fault(10, 12, 3)
         .state(20, 1, (1, 2, 3))
     ),
     "log-directory-offline": lambda s: s.log(10, 1, "Stopping serving logs in dir /d"),
     "corrupt-log-recovered": lambda s: s.log(10, 1, "Found invalid messages in log segment /d/0"),
-    "leader-kept-on-slow-disk": lambda s: (
-        s.state(0, 1, (1, 2, 3)).fault(10, 20, 1, slows_disk=True)
+    "leader-kept-on-slow-disk": lambda s: s.state(0, 1, (1, 2, 3)).fault(
+        10, 20, 1, slows_disk=True
     ),
     "emptied-replica-back-in-isr": lambda s: _truncated_follower(s, to=0),
     "controller-lost": lambda s: s.controller(0, 1).controller(10, 2),
     "controller-and-leader-lost": lambda s: _failover(s).controller(0, 1).controller(12, 2),
     "quorum-without-majority": lambda s: s.fault(5, 20, 1).fault(10, 20, 2),
-    "broker-fenced-and-back": lambda s: (
-        s.registration(10, 2, "fenced").registration(12, 2, "unfenced")
+    "broker-fenced-and-back": lambda s: s.registration(10, 2, "fenced").registration(
+        12, 2, "unfenced"
     ),
     "send-expired": lambda s: s.send(1, 121, kind="info", error="_MSG_TIMED_OUT"),
     "retry-answered-as-duplicate": lambda s: _slow_send(s, answered_s=20),
     "group-coordinator-lost": lambda s: _coordinator(s, "__consumer_offsets"),
-    "transaction-coordinator-lost": lambda s: (
-        _coordinator(s, "__transaction_state").transaction(12, 14)
+    "transaction-coordinator-lost": lambda s: _coordinator(s, "__transaction_state").transaction(
+        12, 14
     ),
     "zombie-fenced": lambda s: s.event(10, "fenced"),
     "transaction-timed-out": lambda s: s.log(
-        10, 1, "[TransactionCoordinator id=1] Completed rollback of ongoing transaction for "
+        10,
+        1,
+        "[TransactionCoordinator id=1] Completed rollback of ongoing transaction for "
         "transactionalId t due to timeout",
     ),
     "member-lost-before-commit": lambda s: s.member(10, unprocessed=0, uncommitted=3),
@@ -114,11 +120,11 @@ REACHED: dict[str, Tell] = {
     "leader-lost-during-reassignment": lambda s: (
         _moving(s, isr=(1, 2, 3)).fault(10, 20, 1).state(13, 2, (2, 3))
     ),
-    "reassignment-cancelled": lambda s: (
-        s.operation(5, 9, replace(MOVE, kind="cancelled", value=(1, 2, 3)))
+    "reassignment-cancelled": lambda s: s.operation(
+        5, 9, replace(MOVE, kind="cancelled", value=(1, 2, 3))
     ),
     "fault-during-operation": lambda s: s.operation(5, 15).fault(10, 20, 1),
-}  # fmt: skip
+}
 """A run that reaches the situation."""
 
 NEARLY: dict[str, Tell] = {
@@ -166,7 +172,10 @@ NEARLY: dict[str, Tell] = {
         22, 3, "[LogLoader partition=orders-1, dir=/d] Loading producer state till offset 7"
     ),
     "fault-during-recovery": lambda s: (
-        s.state(0, 1, (1, 2, 3)).fault(5, 9, 2).state(8, 1, (1, 3)).state(9.5, 1, (1, 2, 3))
+        s.state(0, 1, (1, 2, 3))
+        .fault(5, 9, 2)
+        .state(8, 1, (1, 3))
+        .state(9.5, 1, (1, 2, 3))
         .fault(10, 12, 3)
     ),
     "log-directory-offline": lambda s: s.log(10, 1, "Error while appending records in dir /d"),
@@ -178,14 +187,14 @@ NEARLY: dict[str, Tell] = {
     "controller-lost": lambda s: s.controller(0, 1).controller(10, 1),
     "controller-and-leader-lost": lambda s: _failover(s).controller(0, 1).controller(40, 2),
     "quorum-without-majority": lambda s: s.fault(5, 9, 1).fault(10, 20, 2),
-    "broker-fenced-and-back": lambda s: (
-        s.registration(10, 2, "fenced").registration(12, 3, "unfenced")
+    "broker-fenced-and-back": lambda s: s.registration(10, 2, "fenced").registration(
+        12, 3, "unfenced"
     ),
     "send-expired": lambda s: s.send(1, 121, kind="info", error="_TRANSPORT"),
     "retry-answered-as-duplicate": lambda s: _slow_send(s, answered_s=12.5),
     "group-coordinator-lost": lambda s: _coordinator(s, "__transaction_state"),
-    "transaction-coordinator-lost": lambda s: (
-        _coordinator(s, "__transaction_state").transaction(20, 24)
+    "transaction-coordinator-lost": lambda s: _coordinator(s, "__transaction_state").transaction(
+        20, 24
     ),
     "zombie-fenced": lambda s: s.event(10, "takeover"),
     "transaction-timed-out": lambda s: s.log(
@@ -199,7 +208,7 @@ NEARLY: dict[str, Tell] = {
     "leader-lost-during-reassignment": lambda s: _failover(s),
     "reassignment-cancelled": lambda s: s.operation(5, 9, MOVE),
     "fault-during-operation": lambda s: s.operation(5, 9).fault(10, 20, 1),
-}  # fmt: skip
+}
 """A run that lacks one thing for it."""
 
 
@@ -266,8 +275,12 @@ def test_only_the_cancellation_of_a_reassignment_elects_uncleanly(
 
 def test_a_rejection_in_a_broker_log_takes_the_time_of_the_line_above(tmp_path: Path) -> None:
     story = Story(path=tmp_path).state(0, 1, (1, 2, 3)).state(10, 1, (1,))
-    story.log(12, 1, "Error processing append operation on partition orders-0\n"
-              "NotEnoughReplicasException: The size of the current ISR is too small")  # fmt: skip
+    story.log(
+        12,
+        1,
+        "Error processing append operation on partition orders-0\n"
+        "NotEnoughReplicasException: The size of the current ISR is too small",
+    )
 
     assert reached(story.events())["isr-below-minimum"]["count"] == 1
 

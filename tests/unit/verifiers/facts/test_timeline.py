@@ -168,8 +168,11 @@ def test_under_kraft_spells_come_from_the_metadata_log(tmp_path: Path) -> None:
     states = timeline.states[PLACE]
     assert timeline.source == "metadata-log"
     assert [(one.leader, one.isr, one.leader_epoch) for one in states] == [
-        (1, (1, 2, 3), 0), (1, (1,), 0), (1, (1, 2, 3), 0), (2, (1, 2, 3), 1),
-    ]  # fmt: skip
+        (1, (1, 2, 3), 0),
+        (1, (1,), 0),
+        (1, (1, 2, 3), 0),
+        (2, (1, 2, 3), 1),
+    ]
     assert all(one.after_ns <= one.from_ns < one.to_ns for one in states)
     assert [one.joins_next for one in states] == [True, True, True, False]
     assert abs(states[1].to_ns - 20 * S) < 30 * MS
@@ -180,8 +183,11 @@ def test_spells_are_written_down(tmp_path: Path) -> None:
 
     lines = [json.loads(line) for line in (tmp_path / "spells.jsonl").read_text().splitlines()]
     assert [(line["leader"], line["isr"], line["elr"]) for line in lines] == [
-        (1, [1, 2, 3], []), (1, [1], []), (1, [1, 2, 3], []), (2, [1, 2, 3], []),
-    ]  # fmt: skip
+        (1, [1, 2, 3], []),
+        (1, [1], []),
+        (1, [1, 2, 3], []),
+        (2, [1, 2, 3], []),
+    ]
     write_states(kraft(tmp_path), ["others"], tmp_path)
     assert not (tmp_path / "spells.jsonl").exists()
 
@@ -208,8 +214,10 @@ def test_zookeeper_states_span_the_responses_with_one_version(tmp_path: Path) ->
 
     assert timeline.source == "znodes"
     assert [(one.isr, one.from_ns // MS, one.to_ns // MS) for one in timeline.states[PLACE]] == [
-        ((1, 2, 3), 1000, 9700), ((1,), 10_000, 19_700), ((1, 2, 3), 20_000, 59_700),
-    ]  # fmt: skip
+        ((1, 2, 3), 1000, 9700),
+        ((1,), 10_000, 19_700),
+        ((1, 2, 3), 20_000, 59_700),
+    ]
     assert [one.joins_next for one in timeline.states[PLACE]] == [True, False, False]
 
 
@@ -442,9 +450,12 @@ def test_a_cluster_without_zookeeper_owes_nothing() -> None:
 def test_times_of_a_fault_are_measured(tmp_path: Path) -> None:
     def seen(at_s: float, leader: int | None, *isr: int) -> Line:
         return {
-            "time_ns": round(at_s * S), "topic": "orders", "partition": 0, "leader": leader,
+            "time_ns": round(at_s * S),
+            "topic": "orders",
+            "partition": 0,
+            "leader": leader,
             "isr": isr,
-        }  # fmt: skip
+        }
 
     lines = [
         seen(1, 1, 1, 2, 3),
@@ -467,22 +478,38 @@ def test_times_of_a_fault_are_measured(tmp_path: Path) -> None:
 def test_the_replica_that_was_furthest_behind_is_reported() -> None:
     def end(at_s: int, broker: int, log_end: int, *, topic: str = "orders") -> Line:
         return {
-            "sample": "replica", "asked_ns": at_s * S, "answered_ns": at_s * S, "broker": broker,
-            "topic": topic, "partition": 0, "log_end": log_end, "high_watermark": None,
-        }  # fmt: skip
+            "sample": "replica",
+            "asked_ns": at_s * S,
+            "answered_ns": at_s * S,
+            "broker": broker,
+            "topic": topic,
+            "partition": 0,
+            "log_end": log_end,
+            "high_watermark": None,
+        }
 
     samples = [
-        end(1, 1, 100), end(1, 2, 99), end(1, 3, 100),
-        end(6, 1, 500), end(6, 2, 100), end(6, 3, 499), end(6, 2, 9, topic="other"),
-        end(11, 1, 600), end(11, 2, 580),
-    ]  # fmt: skip
+        end(1, 1, 100),
+        end(1, 2, 99),
+        end(1, 3, 100),
+        end(6, 1, 500),
+        end(6, 2, 100),
+        end(6, 3, 499),
+        end(6, 2, 9, topic="other"),
+        end(11, 1, 600),
+        end(11, 2, 580),
+    ]
     timeline = Timeline(
         states={}, samples=SAMPLES.parse(samples), lines=[], log=None, clock=BrokerClock()
     )
 
     assert reactions(timeline, [], META)["widest_lag"] == {
-        "records": 400, "broker": 2, "topic": "orders", "partition": 0, "at_ns": 6 * S,
-    }  # fmt: skip
+        "records": 400,
+        "broker": 2,
+        "topic": "orders",
+        "partition": 0,
+        "at_ns": 6 * S,
+    }
     nothing = Timeline(states={}, samples=[], lines=[], log=None, clock=BrokerClock())
     assert reactions(nothing, [], META)["widest_lag"] is None
 

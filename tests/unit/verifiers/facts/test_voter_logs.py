@@ -35,9 +35,12 @@ def test_a_stopped_voter_is_distinguished_from_one_that_cannot_be_queried():
     voters = voter_states(pids, Agent()).voters
 
     assert [(voter.high_watermark, voter.why) for voter in voters] == [
-        (12, None), (0, None), (None, None), (None, "frozen"),
+        (12, None),
+        (0, None),
+        (None, None),
+        (None, "frozen"),
         (None, "its JVM has no Raft metrics"),
-    ]  # fmt: skip
+    ]
 
 
 def voter(node, high_watermark=None, why=None):
@@ -65,8 +68,11 @@ def test_each_batch_of_a_running_voter_has_that_voters_high_watermark(tmp_path):
     rows = read(tmp_path, voter(1, 3), voter(2, 2), voter(3), copied=(1, 2, 3))
 
     assert [(r["node"], r["offset"], r["epoch"], r["high_watermark"]) for r in rows] == [
-        (1, 0, 1, 3), (1, 2, 1, 3), (2, 0, 1, 2), (2, 2, 2, 2),
-    ]  # fmt: skip
+        (1, 0, 1, 3),
+        (1, 2, 1, 3),
+        (2, 0, 1, 2),
+        (2, 2, 2, 2),
+    ]
     assert rows[0]["crc"] == rows[2]["crc"] != rows[1]["crc"]
 
 
@@ -96,6 +102,10 @@ def test_a_refusal_to_truncate_counts_once_and_only_in_its_own_run(tmp_path):
     (row,) = read(tmp_path, voter(1), voter(2), server_log=log)
 
     assert row == {
-        "topic": "", "node": 1, "kind": "truncation", "offset": 80, "high_watermark": 90,
+        "topic": "",
+        "node": 1,
+        "kind": "truncation",
+        "offset": 80,
+        "high_watermark": 90,
         "time_ns": 6001,
-    }  # fmt: skip
+    }

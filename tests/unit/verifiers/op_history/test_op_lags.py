@@ -84,9 +84,13 @@ def test_the_worst_lag_names_its_poll() -> None:
 
 def test_of_equal_lags_the_first_counts() -> None:
     found = worst(
-        poll(1, 0, a=3), send(3, 10, a=4), poll(5, 25), poll(7, 26, a=4), send(9, 30, a=5),
+        poll(1, 0, a=3),
+        send(3, 10, a=4),
+        poll(5, 25),
+        poll(7, 26, a=4),
+        send(9, 30, a=5),
         poll(11, 45),
-    )  # fmt: skip
+    )
 
     assert found == [(1, "a", 15, 25, 5)]
 

@@ -86,10 +86,14 @@ def test_no_two_names_are_the_same_on_any_file_system() -> None:
 
 @pytest.mark.parametrize(
     ("length_ns", "told"),
-    [(0, "0\u202fns"), (999, "999\u202fns"), (1_500_000, "1.5\u202fms"),
-     (12_340_000_000, "12.3\u202fs"),
-     (5_000_000_000_000, "5,000\u202fs")],
-)  # fmt: skip
+    [
+        (0, "0\u202fns"),
+        (999, "999\u202fns"),
+        (1_500_000, "1.5\u202fms"),
+        (12_340_000_000, "12.3\u202fs"),
+        (5_000_000_000_000, "5,000\u202fs"),
+    ],
+)
 def test_a_length_of_time_is_reported_in_the_unit_that_fits(length_ns: int, told: str) -> None:
     assert format_duration(length_ns) == told
 
@@ -138,8 +142,11 @@ def life(process: int, first: int, last: int, *, ended: bool = False) -> Process
 
 def test_processes_that_replaced_others_are_one_thread_with_them() -> None:
     lives = [
-        life(0, 0, 50), life(1, 1, 10, ended=True), life(3, 12, 30, ended=True), life(5, 31, 60),
-    ]  # fmt: skip
+        life(0, 0, 50),
+        life(1, 1, 10, ended=True),
+        life(3, 12, 30, ended=True),
+        life(5, 31, 60),
+    ]
 
     assert threads_of(lives) == 2
 
@@ -261,7 +268,7 @@ def test_a_value_is_plotted_at_its_offset_and_a_violation_is_circled() -> None:
         order_plot(
             order(cell(0, 5, suspect=True), cell(1, 6, kind="poll"), cell(9, 5, suspect=True))
         )
-    )  # fmt: skip
+    )
 
     told = words(root)
     assert {"12", "3", "txn", "100", "101", "700", "6"} <= set(told)
@@ -333,9 +340,11 @@ def test_each_history_has_a_folder_and_a_page_with_all_its_pictures(tmp_path: Pa
     files = {str(path.relative_to(first)) for path in first.rglob("*") if path.is_file()}
     (of_key,) = {name for name in files if name.startswith("orders/")}
     pictures = {
-        "unseen.svg", "realtime-lag-thread.svg", "realtime-lag-key.svg",
+        "unseen.svg",
+        "realtime-lag-thread.svg",
+        "realtime-lag-key.svg",
         "realtime-lag-thread-key.svg",
-    }  # fmt: skip
+    }
     assert files == {"index.html", of_key, *pictures}
     page = (first / "index.html").read_text()
     assert all(f'src="{name}"' in page for name in {of_key, *pictures})

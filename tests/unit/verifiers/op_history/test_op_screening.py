@@ -93,8 +93,12 @@ SENDS = (sent(2, (1, 1), (3, 2)), sent(4, (4, 3)))
         pytest.param([*SENDS, *ALL], id="all is read in order"),
         pytest.param([*SENDS, polled(6, (1, 1)), polled(8, (3, 2), (4, 3))], id="by two polls"),
         pytest.param(
-            [*SENDS, polled(5, (1, 1)), polled(6, (3, 2), (4, 3), process=8),
-             polled(7, (3, 2), (4, 3))],
+            [
+                *SENDS,
+                polled(5, (1, 1)),
+                polled(6, (3, 2), (4, 3), process=8),
+                polled(7, (3, 2), (4, 3)),
+            ],
             id="by two processes",
         ),
         pytest.param([sent(2, (1, 1), (None, 2)), polled(8, (1, 1), (3, 2))], id="offset unknown"),
@@ -109,12 +113,16 @@ SENDS = (sent(2, (1, 1), (3, 2)), sent(4, (4, 3)))
             id="an aborted poll is made again",
         ),
         pytest.param(
-            [sent(2, (1, 1)), sent(3, (2, 2), process=1), sent(4, (3, 3)),
-             polled(8, (1, 1), (2, 2), (3, 3))],
+            [
+                sent(2, (1, 1)),
+                sent(3, (2, 2), process=1),
+                sent(4, (3, 3)),
+                polled(8, (1, 1), (2, 2), (3, 3)),
+            ],
             id="others send between the ops of a process",
         ),
     ],
-)  # fmt: skip
+)
 def test_a_correct_key_is_cleared(did: list[Did]) -> None:
     assert looked_at(*did) == []
 
@@ -130,8 +138,9 @@ def test_a_correct_key_is_cleared(did: list[Did]) -> None:
         ),
         pytest.param([*SENDS, *ALL, polled(9, (5, 7))], id="phantom"),
         pytest.param([*SENDS, *ALL, sent(6, (4, 3), process=5)], id="sent twice"),
-        pytest.param([*SENDS, sent(5, (5, 4), type=FAIL), polled(8, *LOG, (5, 4))],
-                     id="aborted read"),
+        pytest.param(
+            [*SENDS, sent(5, (5, 4), type=FAIL), polled(8, *LOG, (5, 4))], id="aborted read"
+        ),
         pytest.param([*SENDS, *ALL, sent(6, (5, 4), type=INFO)], id="unknown, placed, unread"),
         pytest.param(
             [*SENDS, *ALL, sent(6, (None, 4), type=INFO), polled(9, (5, 4), type=INFO, process=8)],
@@ -143,13 +152,16 @@ def test_a_correct_key_is_cleared(did: list[Did]) -> None:
         pytest.param([*SENDS, polled(8, *LOG, (3, 2))], id="back"),
         pytest.param([*SENDS, *ALL, polled(9, (4, 3), (4, 3), process=8)], id="again"),
         pytest.param(
-            [sent(2, (1, 1), (4, 2)), sent(3, (2, 3), process=1),
-             polled(8, (1, 1), (2, 3), (4, 2))],
+            [
+                sent(2, (1, 1), (4, 2)),
+                sent(3, (2, 3), process=1),
+                polled(8, (1, 1), (2, 3), (4, 2)),
+            ],
             id="foreign record between sends",
         ),
         pytest.param([sent(2, (2, 1), (1, 2)), polled(8, (1, 2), (2, 1))], id="sends reversed"),
     ],
-)  # fmt: skip
+)
 def test_a_key_with_any_irregularity_is_suspect(did: list[Did]) -> None:
     assert looked_at(*did) == SUSPECTED
 

@@ -30,10 +30,16 @@ def history(path: Path, *sent: tuple[int, str], seen: Sequence[str]) -> Path:
 def suspects(scratch: Path, path: Path) -> list[list[Any]]:
     """What is told of a file's suspected keys, of all its splits."""
     rows = [
-        {"run": 0, "split": one.number, "path": one.path, "begin": one.begin, "end": one.end,
-         "last": one.last}
+        {
+            "run": 0,
+            "split": one.number,
+            "path": one.path,
+            "begin": one.begin,
+            "end": one.end,
+            "last": one.last,
+        }
         for one in splits.splits_of(0, str(path))
-    ]  # fmt: skip
+    ]
     told = splits.parse(str(scratch), iter([pa.RecordBatch.from_pylist(rows)]))
     found = [row for batch in told for row in batch.to_pylist()]
     summaries = [json.loads(row["error"]) for row in found if row["row"] == SPLIT]

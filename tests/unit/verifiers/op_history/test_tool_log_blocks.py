@@ -12,13 +12,27 @@ from verifiers.op_history.formats.tool_logs.blocks import plain_lines
 from verifiers.op_history.formats.tool_logs.records import Columns, Gaps, LogFile
 
 OTHER_LINES = [
-    START, STOP, NOISE, REBALANCE, "", failed(3), kcat(1, 1), acked(4, -1), acked("007", 9),
-    acked("text", 2), read(5, 5, key='a"b'), read(10**17, 6), acked(1, 1)[:-9],
-    f"producer-1 | {acked(2, 2)}", event("records_consumed", count=3),
-    acked(8, 8).replace('"timestamp":1,', ""), read(8, 8).replace("{", '{"offset":7,'),
-    read(8, 8).replace("{", '{"key":"first",'), read(9, 9).replace('"key":null,', ""),
+    START,
+    STOP,
+    NOISE,
+    REBALANCE,
+    "",
+    failed(3),
+    kcat(1, 1),
+    acked(4, -1),
+    acked("007", 9),
+    acked("text", 2),
+    read(5, 5, key='a"b'),
+    read(10**17, 6),
+    acked(1, 1)[:-9],
+    f"producer-1 | {acked(2, 2)}",
+    event("records_consumed", count=3),
+    acked(8, 8).replace('"timestamp":1,', ""),
+    read(8, 8).replace("{", '{"offset":7,'),
+    read(8, 8).replace("{", '{"key":"first",'),
+    read(9, 9).replace('"key":null,', ""),
     read(8, 8, key="last").replace("{", '{"key":null,'),
-]  # fmt: skip
+]
 
 
 def random_lines(random):

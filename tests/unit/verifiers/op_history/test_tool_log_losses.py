@@ -79,14 +79,17 @@ ANY_LAYOUT = {
     "gap, two verifiable consumers": ([SENT, LIVE, whole(*same(read, *HOLE))], [2]),
     "gap before the end": ([SENT, LIVE, final(0, 1, 2, 3)], [4]),
     "gap after a rebalance of the reader": (
-        [SENT, whole(*same(read, *ALL), REBALANCE, *same(read, *HOLE))], [2],
+        [SENT, whole(*same(read, *ALL), REBALANCE, *same(read, *HOLE))],
+        [2],
     ),
     "gap that the reader fills later": (
-        [SENT, whole(*same(read, *HOLE), REBALANCE, *same(read, *ALL))], UNDECIDED,
+        [SENT, whole(*same(read, *HOLE), REBALANCE, *same(read, *ALL))],
+        UNDECIDED,
     ),
     "record out of order": ([SENT, whole(*same(read, 0, 2, 1, 3, 4))], UNDECIDED),
     "gap over a failed send": (
-        [whole(*same(acked, 0, 1), failed(2), *same(acked, 3, 4)), LIVE, final(*HOLE)], UNDECIDED,
+        [whole(*same(acked, 0, 1), failed(2), *same(acked, 3, 4)), LIVE, final(*HOLE)],
+        UNDECIDED,
     ),
     "rebalance": ([SENT, LIVE, whole(*same(read, 0, 1), REBALANCE, *same(read, 3, 4))], []),
     "kcat members in turn": ([SENT, same(kcat, *HOLE), same(kcat, 2)], []),
@@ -102,10 +105,12 @@ ANY_LAYOUT = {
     "share consumer": ([SENT, LIVE, whole(*same(read, *HOLE), SHARED)], []),
     "share consumer alone": ([SENT, whole(*same(read, *HOLE), SHARED)], UNDECIDED),
     "consumer's lines missing": (
-        [SENT, whole(*same(read, *HOLE), event("records_consumed", count=5))], UNDECIDED,
+        [SENT, whole(*same(read, *HOLE), event("records_consumed", count=5))],
+        UNDECIDED,
     ),
     "consumer's lines complete": (
-        [SENT, whole(*same(read, *HOLE), event("records_consumed", count=4))], [2],
+        [SENT, whole(*same(read, *HOLE), event("records_consumed", count=4))],
+        [2],
     ),
     "end below acknowledgements": ([SENT, final(0, 1, 2, end=3)], [3, 4]),
     "end below reads": ([SENT, LIVE, final(0, 1, 2, end=3)], [3, 4]),
@@ -116,18 +121,23 @@ ANY_LAYOUT = {
     "second run": ([SENT, later(SENT), final(*ALL)], [0, 1, 2, 3, 4]),
     "second run without times": ([untimed(SENT), untimed(SENT), final(*ALL)], UNDECIDED),
     "second acknowledgement, unread": (
-        [whole(*same(acked, 0, 1, 2), acked(3, 2)), same(kcat, 0, 1)], [2],
+        [whole(*same(acked, 0, 1, 2), acked(3, 2)), same(kcat, 0, 1)],
+        [2],
     ),
     "producer's lines missing": (
-        [[*SENT, event("tool_data", sent=6, acked=6)], LIVE], UNDECIDED,
+        [[*SENT, event("tool_data", sent=6, acked=6)], LIVE],
+        UNDECIDED,
     ),
     "rotated producer log": (
-        [[START, *same(acked, 0, 1, 2)],
-         [*same(acked, 3, 4), STOP, event("tool_data", sent=5, acked=5)], LIVE],
+        [
+            [START, *same(acked, 0, 1, 2)],
+            [*same(acked, 3, 4), STOP, event("tool_data", sent=5, acked=5)],
+            LIVE,
+        ],
         [],
     ),
     "quoted objects": ([[*SENT, 'INFO sent {"id": 1, "payload": "x"} {"a": b}'], LIVE], []),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("is_one_file", [False, True], ids=["files", "one file"])

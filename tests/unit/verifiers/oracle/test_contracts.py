@@ -95,8 +95,9 @@ KINDS = [(chapter.anomaly, kind) for chapter in TABLE for kind in (None, *chapte
 
 def test_the_tested_combinations_omit_only_impossible_ones() -> None:
     assert len(everywhere()) > 1500
-    assert all(at.contract.acks == "all" or not at.contract.idempotent
-               for at in everywhere().values())  # fmt: skip
+    assert all(
+        at.contract.acks == "all" or not at.contract.idempotent for at in everywhere().values()
+    )
 
 
 @pytest.mark.parametrize(("anomaly", "kind"), KINDS)
@@ -188,15 +189,25 @@ def test_an_incomplete_rule_set_is_rejected() -> None:
         ("G1a", "read_committed", {}, "3.9.1", False, "KIP-98"),
         ("G1a", "read_uncommitted", {}, "3.9.1", True, "isolation.level"),
         ("G1a", None, {}, "3.9.1", False, "Adya"),
-        ("lost-write", "destroyed", {"acks": "1", "replication_factor": 1, "min_isr": 1}, "4.3.1",
-         True, "KIP-966"),
+        (
+            "lost-write",
+            "destroyed",
+            {"acks": "1", "replication_factor": 1, "min_isr": 1},
+            "4.3.1",
+            True,
+            "KIP-966",
+        ),
         ("dirty-read", None, {}, "unknown", False, "replication design"),
     ],
-)  # fmt: skip
+)
 def test_versions_decide_under_a_fault_that_destroys(
-    anomaly: str, kind: str | None, contract: dict[str, Any], kafka: str, permitted: bool,
+    anomaly: str,
+    kind: str | None,
+    contract: dict[str, Any],
+    kafka: str,
+    permitted: bool,
     source: str,
-) -> None:  # fmt: skip
+) -> None:
     ruling = rule(anomaly, kind, Circumstances.planned(Contract(**contract), kafka, destroys=True))
 
     assert (ruling.permitted, source in ruling.why.source) == (permitted, True), ruling
@@ -237,8 +248,11 @@ def test_the_page_lists_every_rule_and_marks_every_contract() -> None:
     (lost,) = (line for line in page.splitlines() if line.startswith("| [lost-write]"))
     marks = dict(zip(COLUMNS, [cell.strip() for cell in lost.split("|")[2:]], strict=False))
     assert [name for name, mark in marks.items() if mark] == [
-        "acks=0", "acks=1", "the same, unclean election", "the same, power lost",
-    ]  # fmt: skip
+        "acks=0",
+        "acks=1",
+        "the same, unclean election",
+        "the same, power lost",
+    ]
 
 
 @pytest.mark.parametrize(

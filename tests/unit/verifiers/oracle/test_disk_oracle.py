@@ -74,9 +74,16 @@ def unexplained(
         (1, {"log_dirs": 2, "error": UNREPORTED}),
         (1, {"log_dirs": 2, "error": METADATA}),
     ],
-    ids=["last directory", "the heal's kill", "before KIP-112", "both directories", "a controller",
-         "failure not reported", "metadata directory"],
-)  # fmt: skip
+    ids=[
+        "last directory",
+        "the heal's kill",
+        "before KIP-112",
+        "both directories",
+        "a controller",
+        "failure not reported",
+        "metadata directory",
+    ],
+)
 def test_a_failed_disk_explains_an_exit(tmp_path, status, settings):
     assert unexplained(tmp_path, (30, status), **settings) == []
 
@@ -91,9 +98,15 @@ def test_a_failed_disk_explains_an_exit(tmp_path, status, settings):
         ([(30, 1), (35, 1)], {"error": "java.io.IOException"}, "exited"),
         ([(30, 1)], {"slows_disk": True}, "no-space"),
     ],
-    ids=["a directory is left", "another error", "a crash", "after the heal", "a second exit",
-         "only a slow disk"],
-)  # fmt: skip
+    ids=[
+        "a directory is left",
+        "another error",
+        "a crash",
+        "after the heal",
+        "a second exit",
+        "only a slow disk",
+    ],
+)
 def test_a_disk_fault_explains_no_other_exit(tmp_path, exits, settings, kind):
     assert unexplained(tmp_path, *exits, **settings) == [kind]
 

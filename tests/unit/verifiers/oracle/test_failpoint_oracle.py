@@ -35,11 +35,22 @@ INJECTED = "Error while appending records\njava.io.IOException: Input/output err
         (IO_ERROR, HIT, [1], {"error": "java.lang.NullPointerException"}, ["exited"]),
         (IO_ERROR, HIT, [139], {}, ["crashed"]),
     ],
-    ids=["the crash", "a kill and a crash in recovery", "an exit after the restart", "no hit",
-         "a pause", "the last directory", "a kill and an error in recovery",
-         "an error before the kill", "the heal's kill",
-         "no I/O error", "a directory is left", "another error", "a segmentation fault"],
-)  # fmt: skip
+    ids=[
+        "the crash",
+        "a kill and a crash in recovery",
+        "an exit after the restart",
+        "no hit",
+        "a pause",
+        "the last directory",
+        "a kill and an error in recovery",
+        "an error before the kill",
+        "the heal's kill",
+        "no I/O error",
+        "a directory is left",
+        "another error",
+        "a segmentation fault",
+    ],
+)
 def test_a_failpoint_explains_only_its_own_exits(
     tmp_path, traits, details, statuses, settings, kinds
 ):
@@ -91,10 +102,14 @@ def test_a_power_loss_at_a_failpoint_is_dated_at_the_hit():
         [
             {"id": 1, "event": "decided", "time_ns": 20 * S, "fault": "crash_at", "victims": [1]},
             {"id": 1, "event": "injected", "time_ns": 21 * S},
-            {"id": 1, "event": "healed", "time_ns": 40 * S,
-             "evidence": {"details": {**HIT, "cut": cut}}},
+            {
+                "id": 1,
+                "event": "healed",
+                "time_ns": 40 * S,
+                "evidence": {"details": {**HIT, "cut": cut}},
+            },
         ]
-    )  # fmt: skip
+    )
 
     (truncation,) = truncations_by_faults(faults)
 

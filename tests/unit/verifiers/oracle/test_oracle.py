@@ -147,13 +147,16 @@ def test_a_setting_permits_nothing_that_needs_a_fault_without_an_event():
     """Only what Kafka does without a fault, or a kind that itself stands for a recorded event."""
     weakest = Circumstances(
         contract=Contract(acks="1", min_isr=1, unclean_election=True),
-        kafka="3.6.2", destroyed=True, copies_destroyed=True, late_requests=True,
+        kafka="3.6.2",
+        destroyed=True,
+        copies_destroyed=True,
+        late_requests=True,
         causes=frozenset(),
         **dict.fromkeys(
             ("offsets_topic", "transactions_topic", "share_topic"),
             InternalTopic(unclean_election=True, copies_destroyed=True),
         ),
-    )  # fmt: skip
+    )
 
     permits = {
         (rules.anomaly, found.permits)
@@ -163,11 +166,21 @@ def test_a_setting_permits_nothing_that_needs_a_fault_without_an_event():
     }
 
     assert {by for _, by in permits} == {
-        "", "transactions", "read_uncommitted", "subscribing in a group", "abort_transaction",
-        "at-least-once processing", "transaction.timeout.ms", "being outside the ISR",
-        "a late request", "acks=1", "--app-liveness", "a returned error", "the stage's guarantee",
+        "",
+        "transactions",
+        "read_uncommitted",
+        "subscribing in a group",
+        "abort_transaction",
+        "at-least-once processing",
+        "transaction.timeout.ms",
+        "being outside the ISR",
+        "a late request",
+        "acks=1",
+        "--app-liveness",
+        "a returned error",
+        "the stage's guarantee",
         "MirrorMaker's default mode",
-    }  # fmt: skip
+    }
     assert [anomaly for anomaly, by in permits if by == "acks=1"] == ["lost-write"]
 
 

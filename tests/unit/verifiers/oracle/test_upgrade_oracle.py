@@ -32,10 +32,15 @@ def upgraded_run(path, old, new, *, nodes=(1, 2, 3), power_losses=(), finalized=
     if finalized:
         journal += fault("upgrade", 1, 400, heal={"protocol_version": new})
     run = {
-        "schema": 1, "run": "r", "origin_ns": 0, "kafka": old, "topics": [], "state": "complete",
+        "schema": 1,
+        "run": "r",
+        "origin_ns": 0,
+        "kafka": old,
+        "topics": [],
+        "state": "complete",
         "cluster": {"brokers": 3},
         "contract": {"acks": "all", "min_isr": 2, "replication_factor": 3, "idempotence": True},
-    }  # fmt: skip
+    }
     (path / "run.json").write_text(json.dumps(run))
     (path / "faults.jsonl").write_text("".join(f"{json.dumps(line)}\n" for line in journal))
     return read_run(path)

@@ -21,15 +21,21 @@ def record_with(anomaly, kinds, fault_ids, fault="partition"):
     finding.by_ruling = lambda: [finding]
     causes = [
         {
-            "anomaly": anomaly, "kind": next(iter(kinds)), "count": 1, "fault_id": each,
-            "fault": f"fault {each}", "group": None, "was_committed": False,
+            "anomaly": anomaly,
+            "kind": next(iter(kinds)),
+            "count": 1,
+            "fault_id": each,
+            "fault": f"fault {each}",
+            "group": None,
+            "was_committed": False,
         }
         for each in fault_ids
-    ]  # fmt: skip
+    ]
     report = SimpleNamespace(
-        app={"causes": causes}, anomalies={anomaly: finding},
+        app={"causes": causes},
+        anomalies={anomaly: finding},
         faults=[SimpleNamespace(id=each, name=fault) for each in fault_ids],
-    )  # fmt: skip
+    )
     hangs = [AppHang(time_ns=1, still_s=90)] * kinds.get("hung", 0)
     app = SimpleNamespace(spec=SPEC, profile=PROFILE, cases=(), hangs=hangs)
     app.of_stage = lambda _: app

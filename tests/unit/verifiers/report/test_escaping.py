@@ -79,9 +79,13 @@ def test_a_new_markdown_template_escapes_by_default(tmp_path):
 
 def result(text, **settings):
     return ScenarioResult(
-        settings=settings, verdict=Verdict.UNKNOWN, reasons=(text,), run=text, kafka=text,
+        settings=settings,
+        verdict=Verdict.UNKNOWN,
+        reasons=(text,),
+        run=text,
+        kafka=text,
         headlines=dict.fromkeys(HEADLINES, AnomalyCount(count=0, permitted=False)),
-    )  # fmt: skip
+    )
 
 
 def night(text, folder):
@@ -104,9 +108,16 @@ def contracts(text, folder):
 
 def claims(text, folder):
     trial = ClaimResult(
-        claim=text, number=1, sentence=text, source=text, kafka="4.3.1", expected=text,
-        outcome=Outcome.UNKNOWN, words=text, run=text,
-    )  # fmt: skip
+        claim=text,
+        number=1,
+        sentence=text,
+        source=text,
+        kafka="4.3.1",
+        expected=text,
+        outcome=Outcome.UNKNOWN,
+        words=text,
+        run=text,
+    )
     ClaimMatrix([trial], runs="../").write(folder)
 
 

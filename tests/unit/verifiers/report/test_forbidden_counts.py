@@ -63,9 +63,12 @@ def report(tmp_path):
     findings = evaluate_findings(run, FOUND)
     reasons = tuple(_anomaly_reasons(run, findings))
     return Report(
-        verdict=Verdict.INVALID, anomalies=findings, reason_details=reasons,
-        reasons=tuple(reason.text for reason in reasons), checkers={"G1a": "ran"},
-    )  # fmt: skip
+        verdict=Verdict.INVALID,
+        anomalies=findings,
+        reason_details=reasons,
+        reasons=tuple(reason.text for reason in reasons),
+        checkers={"G1a": "ran"},
+    )
 
 
 @pytest.fixture
@@ -161,13 +164,15 @@ def test_the_page_has_a_card_and_a_lane_for_each_ruling(folder):
 
     cards = re.findall(r'<article class="card (\w+)" id="([^"]+)">(.*?)</article>', page, re.DOTALL)
     assert [card[:2] for card in cards] == [
-        ("forbidden", "anomaly-G1a"), ("allowed", "anomaly-G1a--permitted"),
-    ]  # fmt: skip
+        ("forbidden", "anomaly-G1a"),
+        ("allowed", "anomaly-G1a--permitted"),
+    ]
     assert "· read_uncommitted" not in cards[0][2]
     assert "· read_committed" not in cards[1][2]
     assert re.findall(r'<a href="#(anomaly-[^"]+)"><g class="mark (\w+)"', page) == [
-        ("anomaly-G1a", "forbidden"), ("anomaly-G1a--permitted", "permitted"),
-    ]  # fmt: skip
+        ("anomaly-G1a", "forbidden"),
+        ("anomaly-G1a--permitted", "permitted"),
+    ]
 
 
 def test_a_permitted_divergence_is_not_framed_like_a_forbidden_one():
@@ -218,11 +223,16 @@ def test_an_aborted_read_says_what_failed(kinds, phrase):
 def test_the_order_of_examples_does_not_change_a_fingerprint(report):
     faults = tuple(
         VerifiedFault(
-            id=name, name=name, target="", victims=(1,), injected_at_s=at_s, healed_at_s=at_s + 2,
+            id=name,
+            name=name,
+            target="",
+            victims=(1,),
+            injected_at_s=at_s,
+            healed_at_s=at_s + 2,
             proven=True,
         )
         for name, at_s in (("broker_kill", 17.0), ("partition", 99.0))
-    )  # fmt: skip
+    )
     released = replace(report.anomalies["G1a"], parts=(), examples=FOUND.examples["G1a"])
 
     def ids(finding):

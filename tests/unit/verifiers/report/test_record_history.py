@@ -26,15 +26,24 @@ def run(tmp_path):
     place = {"topic": example.topic, "partition": example.partition, "offset": example.offset}
     read = {**place, "op": 4, "position": 0}
     write(
-        tmp_path, "send",
-        {**place, "process": 1, "op": 0, "type": "ok", "value": example.value,
-         "invoke_ns": fixture.ns(1), "complete_ns": fixture.ns(2)},
-    )  # fmt: skip
+        tmp_path,
+        "send",
+        {
+            **place,
+            "process": 1,
+            "op": 0,
+            "type": "ok",
+            "value": example.value,
+            "invoke_ns": fixture.ns(1),
+            "complete_ns": fixture.ns(2),
+        },
+    )
     write(
-        tmp_path, "poll",
+        tmp_path,
+        "poll",
         {**read, "process": 200, "value": example.value, "time_ns": fixture.ns(3)},
         {**read, "process": 200, "value": 5, "time_ns": fixture.ns(3), "offset": 10**9},
-    )  # fmt: skip
+    )
     write(
         tmp_path,
         "final",
@@ -42,12 +51,13 @@ def run(tmp_path):
     )
     event = {**place, "process": 200, "op": 4}
     write(
-        tmp_path, "event",
+        tmp_path,
+        "event",
         {**event, "f": "acknowledge", "detail": "accept", "time_ns": fixture.ns(4)},
         {**event, "f": "acknowledged", "detail": "ok", "offset": None, "time_ns": fixture.ns(5)},
         {**event, "f": "acknowledged", "detail": "ok", "offset": None, "time_ns": 1, "op": 3},
         {**event, "f": "committed", "time_ns": fixture.ns(6)},
-    )  # fmt: skip
+    )
     return record, example
 
 
@@ -55,9 +65,13 @@ def test_the_history_has_only_that_offset_and_value_in_time_order(run):
     rows = record_history(*run)
 
     assert [(row.at_s, row.process, row.what.split()[0]) for row in rows] == [
-        (1, 1, "sends"), (2, 1, "the"), (3, 200, "polls"), (4, 200, "acknowledges"),
-        (5, 200, "gets"), (9, 300, "the"),
-    ]  # fmt: skip
+        (1, 1, "sends"),
+        (2, 1, "the"),
+        (3, 200, "polls"),
+        (4, 200, "acknowledges"),
+        (5, 200, "gets"),
+        (9, 300, "the"),
+    ]
     assert rows[-1].what.startswith("the final read has P2:7 at ")
 
 

@@ -43,10 +43,15 @@ def test_a_run_without_unknown_outcomes_says_nothing_of_them(tmp_path: Path) -> 
 
 def test_broker_exceptions_are_listed_with_their_stacks(tmp_path):
     logged = {
-        "id": "E-1", "exception": "java.lang.E", "frames": ["kafka.A.<init>", "kafka.B.b"],
-        "count": 1200, "nodes": [1, 3], "first_s": 4.5, "message": "odd",
+        "id": "E-1",
+        "exception": "java.lang.E",
+        "frames": ["kafka.A.<init>", "kafka.B.b"],
+        "count": 1200,
+        "nodes": [1, 3],
+        "first_s": 4.5,
+        "message": "odd",
         "is_programming_error": True,
-    }  # fmt: skip
+    }
     document = report_fixture.verdict_document(broker_exceptions=[logged])
 
     page = render(read_record(report_fixture.build(tmp_path, verdict=document)))

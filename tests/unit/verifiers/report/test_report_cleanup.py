@@ -43,8 +43,10 @@ def test_the_log_start_lane_has_each_change_and_each_confirmed_request(tmp_path)
     samples = read_cleanup(tmp_path, RunInfo(), 0, None)[PARTITION]
 
     assert [(s.kind, s.at_s, s.offset) for s in samples] == [
-        ("log start", 0, 0), ("request", 3, 7), ("log start", 4, 7),
-    ]  # fmt: skip
+        ("log start", 0, 0),
+        ("request", 3, 7),
+        ("log start", 4, 7),
+    ]
     assert "watermark request" in cleanup_lane(PARTITION, samples, AXIS).markup(AXIS)
 
 

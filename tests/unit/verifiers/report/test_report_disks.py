@@ -35,8 +35,11 @@ def test_each_replica_has_a_row_by_partition_and_broker() -> None:
     rows = disks.table({"brokers": {"2": logs, "1": logs}})
 
     assert [(row["partition"], row["broker"]) for row in rows] == [
-        ("orders-2", "1"), ("orders-2", "2"), ("orders-10", "1"), ("orders-10", "2"),
-    ]  # fmt: skip
+        ("orders-2", "1"),
+        ("orders-2", "2"),
+        ("orders-10", "1"),
+        ("orders-10", "2"),
+    ]
     assert (rows[0]["role"], rows[2]["role"]) == ("leader", "in the ISR")
     assert rows[0]["problem"] == "truncated at byte 7"
     assert rows[0]["recovery_point"] == "—"

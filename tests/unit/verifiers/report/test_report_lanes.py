@@ -55,9 +55,10 @@ def test_pauses_are_those_of_the_nodes_by_the_machines_clock(record: RunRecord) 
 
 def test_a_group_is_drawn_by_its_states_and_its_members(record: RunRecord) -> None:
     assert [(state.from_s, state.to_s, state.state) for state in record.group] == [
-        (1.0, 20.0, "STABLE"), (20.0, 25.0, "PREPARING_REBALANCING"),
+        (1.0, 20.0, "STABLE"),
+        (20.0, 25.0, "PREPARING_REBALANCING"),
         (25.0, float("inf"), "STABLE"),
-    ]  # fmt: skip
+    ]
     drawn = group_lane(record.group, AXIS).markup(AXIS)
     assert "preparing rebalancing" in drawn
     assert "member-0: 0, 1" in drawn
@@ -106,12 +107,17 @@ def test_a_claims_script_is_shown_on_the_time_axis(tmp_path: Path) -> None:
         folder / "lab.jsonl",
         [
             {"event": "batch", "begun_ns": fixture.ns(3), "time_ns": fixture.ns(4), **batch},
-            {"event": "wait", "what": "A to lead", "met": False, "begun_ns": fixture.ns(5),
-             "time_ns": fixture.ns(9)},
+            {
+                "event": "wait",
+                "what": "A to lead",
+                "met": False,
+                "begun_ns": fixture.ns(5),
+                "time_ns": fixture.ns(9),
+            },
             {"event": "fact", "name": "seconds", "value": 4.2, "time_ns": fixture.ns(9)},
             {"event": "left", "brokers": [2], "time_ns": fixture.ns(9)},
         ],
-    )  # fmt: skip
+    )
 
     script = record_reading.read_record(folder).script
 

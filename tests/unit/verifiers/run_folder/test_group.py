@@ -63,14 +63,16 @@ def test_a_group_that_was_disturbed_and_came_to_the_end_keeps_nothing_from_a_pas
         ([*move("m1", "crash"), *move("m2", "join", seen=False), END, COUNTS], "never listed"),
         (
             [
-                *move("m1", "crash"), END, COUNTS,
+                *move("m1", "crash"),
+                END,
+                COUNTS,
                 {"event": "failed", "id": "m2", "time_ns": 1, "error": "nobody was there"},
             ],
             "nobody was there",
         ),
         ([], "processed nothing"),
     ],
-)  # fmt: skip
+)
 def test_unconfirmed_and_skipped_membership_changes_are_reported(
     lines: list[dict[str, Any]], words: str
 ) -> None:

@@ -32,9 +32,13 @@ def test_a_history_has_the_rows_and_the_highest_process_of_all_its_files(tmp_pat
 
     assert (sealed.rows, sealed.processes) == (6, 208)
     assert sealed.files == {
-        "send": [str(sends)], "txn": [], "poll": [*map(str, polls)], "final": [], "event": [],
+        "send": [str(sends)],
+        "txn": [],
+        "poll": [*map(str, polls)],
+        "final": [],
+        "event": [],
         "output": [],
-    }  # fmt: skip
+    }
 
 
 def test_a_file_without_statistics_is_read_for_its_processes(tmp_path: Path) -> None:

@@ -47,9 +47,13 @@ def test_a_cluster_keeps_its_own_settings(monkeypatch: pytest.MonkeyPatch) -> No
     ours = dict(_configuration("local[2]", 2048, ()).getAll())
 
     assert set(theirs) == {
-        "spark.master", "spark.app.name", "spark.sql.session.timeZone",
-        "spark.python.sql.dataFrameDebugging.enabled", "spark.sql.maxPlanStringLength",
-        "spark.sql.ui.explainMode", "spark.sql.dataFrameQueryContext.enabled",
-    }  # fmt: skip
+        "spark.master",
+        "spark.app.name",
+        "spark.sql.session.timeZone",
+        "spark.python.sql.dataFrameDebugging.enabled",
+        "spark.sql.maxPlanStringLength",
+        "spark.sql.ui.explainMode",
+        "spark.sql.dataFrameQueryContext.enabled",
+    }
     assert ours["spark.driver.memory"] == "2048m"
     assert ours["spark.sql.adaptive.enabled"] == "true"

@@ -16,9 +16,11 @@ UNREAD = VerdictReason(code=ReasonCode.RULE_BROKEN, text="unread", rule="app-out
 def report(state, *reasons, name="sigterm", **more):
     case = {"name": name, "what": "", "state": state, "reason": "", "faults": ["1"], **more}
     return Report(
-        run="r", verdict=Verdict.UNKNOWN if reasons else Verdict.VALID, reason_details=reasons,
+        run="r",
+        verdict=Verdict.UNKNOWN if reasons else Verdict.VALID,
+        reason_details=reasons,
         app={"cases": [case | {"violations": {}}]},
-    )  # fmt: skip
+    )
 
 
 @pytest.mark.parametrize(

@@ -19,9 +19,12 @@ def cell(error, kind="retriable"):
 
 def hit(at_s, error, kind="retriable", process=1, *, continues=True):
     details = cell(error, kind) | {
-        "effect": "sweep", "client_id": f"producer-{process}", "hit_ns": at_s * S,
-        "delivered_ns": at_s * S, **({"continued_ns": at_s * S + 1} if continues else {}),
-    }  # fmt: skip
+        "effect": "sweep",
+        "client_id": f"producer-{process}",
+        "hit_ns": at_s * S,
+        "delivered_ns": at_s * S,
+        **({"continued_ns": at_s * S + 1} if continues else {}),
+    }
     return Hit(node=1, at_ns=at_s * S, what=error, details=details)
 
 

@@ -31,16 +31,26 @@ def found(folder, anomaly, *details):
         ),
         (FAILURES[0], {"thread": "cleaner-0"}, {"thread": "cleaner-1"}, {"thread": "fetcher-0"}),
         ("deadlock(cycle)", {"stacks": "a < b; c"}, {"stacks": "c; a < b"}, {"stacks": "a < b; d"}),
-        ("broker-ended(exited)", {"said": "Node 1 exits (a.B) java.io.IOException: x"},
-         {"said": "Node 2 exits (a.B) java.io.IOException: y"},
-         {"said": "Node 1 exits (a.B) java.lang.IllegalStateException: x"}),
-        ("broker-ended(exited)", {"said": "Exiting (a.B) java.lang.RuntimeException: Invalid id 5"},
-         {"said": "Exiting (a.B) java.lang.RuntimeException: Invalid id 7"},
-         {"said": "Exiting (a.B) java.lang.RuntimeException: Received a fatal error"}),
-        ("broker-ended(exited)", {"said": "[Broker one] All log dirs in /a have failed"},
-         {"said": "[Broker two] All log dirs in /b have failed"}, {"said": ""}),
+        (
+            "broker-ended(exited)",
+            {"said": "Node 1 exits (a.B) java.io.IOException: x"},
+            {"said": "Node 2 exits (a.B) java.io.IOException: y"},
+            {"said": "Node 1 exits (a.B) java.lang.IllegalStateException: x"},
+        ),
+        (
+            "broker-ended(exited)",
+            {"said": "Exiting (a.B) java.lang.RuntimeException: Invalid id 5"},
+            {"said": "Exiting (a.B) java.lang.RuntimeException: Invalid id 7"},
+            {"said": "Exiting (a.B) java.lang.RuntimeException: Received a fatal error"},
+        ),
+        (
+            "broker-ended(exited)",
+            {"said": "[Broker one] All log dirs in /a have failed"},
+            {"said": "[Broker two] All log dirs in /b have failed"},
+            {"said": ""},
+        ),
     ],
-)  # fmt: skip
+)
 def test_another_exception_or_place_is_another_finding(tmp_path, anomaly, first, same, other):
     (own,) = found(tmp_path / "same", anomaly, first, same)
     both = found(tmp_path / "other", anomaly, first, other)

@@ -32,16 +32,28 @@ def offence(
 ) -> ViolationExample:
     time_ns = None if at_s is None else ORIGIN_NS + round(at_s * S)
     return ViolationExample(
-        topic="night-3", partition=1, offset=77, value=5, process=2, time_ns=time_ns, kind=kind,
+        topic="night-3",
+        partition=1,
+        offset=77,
+        value=5,
+        process=2,
+        time_ns=time_ns,
+        kind=kind,
         detail=detail,
-    )  # fmt: skip
+    )
 
 
 def fault(name: str, from_s: float, to_s: float, *, destroys_data: bool = False) -> VerifiedFault:
     return VerifiedFault(
-        id=name, name=name, target="leader_of(night-3,1)", victims=(2,), injected_at_s=from_s,
-        healed_at_s=to_s, proven=True, destroys_data=destroys_data,
-    )  # fmt: skip
+        id=name,
+        name=name,
+        target="leader_of(night-3,1)",
+        victims=(2,),
+        injected_at_s=from_s,
+        healed_at_s=to_s,
+        proven=True,
+        destroys_data=destroys_data,
+    )
 
 
 def report(
@@ -52,14 +64,27 @@ def report(
     **more: Any,
 ) -> Report:
     found = AnomalyFinding(
-        count=len(examples), permitted=False, why="", kinds=dict.fromkeys(kinds, 1),
-        forbidden_kinds=kinds, examples=examples,
-    )  # fmt: skip
+        count=len(examples),
+        permitted=False,
+        why="",
+        kinds=dict.fromkeys(kinds, 1),
+        forbidden_kinds=kinds,
+        examples=examples,
+    )
     stored = Report(
-        run="r", scenario="mixed", seed=1, kafka="4.3.1", verdict=Verdict.INVALID, reasons=(),
-        anomalies={anomaly: found}, counts=Counts(), faults=faults, checkers={},
-        timing_s={}, **more,
-    ).to_json()  # fmt: skip
+        run="r",
+        scenario="mixed",
+        seed=1,
+        kafka="4.3.1",
+        verdict=Verdict.INVALID,
+        reasons=(),
+        anomalies={anomaly: found},
+        counts=Counts(),
+        faults=faults,
+        checkers={},
+        timing_s={},
+        **more,
+    ).to_json()
     # Releases stored loss causes only as sentences.
     del stored["reason_details"], stored["loss_causes"]
     return Report.read(stored)
@@ -82,11 +107,14 @@ def test_two_runs_that_show_one_thing_share_it() -> None:
     first = report(offence(12), faults=(KILLED,))
     second = replace(
         report(
-            offence(40), offence(41),
+            offence(40),
+            offence(41),
             faults=(fault("partition", 1, 3), fault("broker_kill", 39, 50)),
         ),
-        seed=99, kafka="3.9.1", run="another",
-    )  # fmt: skip
+        seed=99,
+        kafka="3.9.1",
+        run="another",
+    )
 
     assert of(first) == of(second)
     (found,) = of(first)
@@ -126,8 +154,9 @@ def test_lost_records_are_distinguished_by_cause() -> None:
     found = of(report(*examples, anomaly="lost-write", kinds=("explained",), faults=(KILLED,)))
 
     assert [each.explained_by for each in found] == [
-        "change of leader under broker_kill", "change of leader under power_loss",
-    ]  # fmt: skip
+        "change of leader under broker_kill",
+        "change of leader under power_loss",
+    ]
 
 
 def test_an_unexplained_loss_is_not_attributed_to_a_concurrent_fault() -> None:
@@ -137,10 +166,15 @@ def test_an_unexplained_loss_is_not_attributed_to_a_concurrent_fault() -> None:
 
 
 def test_a_violation_without_a_time_is_attributed_to_the_runs_loss_cause() -> None:
-    located = {"located": {"causes": {
-        LOST_BY.format(1, 0, "1.0", "gc_pause"): 3, LOST_BY.format(1, 0, "2.0", "power_loss"): 2,
-        LOST_BY.format(2, 0, "3.0", "power_loss"): 2,
-    }}}  # fmt: skip
+    located = {
+        "located": {
+            "causes": {
+                LOST_BY.format(1, 0, "1.0", "gc_pause"): 3,
+                LOST_BY.format(1, 0, "2.0", "power_loss"): 2,
+                LOST_BY.format(2, 0, "3.0", "power_loss"): 2,
+            }
+        }
+    }
     told = report(offence(None), faults=(KILLED,), replicas=located)
     destroyed = report(
         offence(None), faults=(KILLED, fault("power_loss", 1, 2, destroys_data=True))
@@ -148,8 +182,10 @@ def test_a_violation_without_a_time_is_attributed_to_the_runs_loss_cause() -> No
     several = report(offence(None), faults=(KILLED, fault("partition", 1, 2)))
 
     assert [of(each)[0].explained_by for each in (told, destroyed, several)] == [
-        "change of leader under power_loss", "power_loss", "one of several faults",
-    ]  # fmt: skip
+        "change of leader under power_loss",
+        "power_loss",
+        "one of several faults",
+    ]
     assert of(report(offence(None)))[0].explained_by == "nothing known"
 
 
@@ -190,10 +226,12 @@ def test_every_loss_cause_has_a_key_without_figures(tmp_path: Path, acks: str) -
     kinds = {each.explained_by for each in of(replace(report(*examples), loss_causes=causes))}
 
     assert kinds == {
-        "change of leader under made_up", "change of leader", "log cut by its broker",
+        "change of leader under made_up",
+        "change of leader",
+        "log cut by its broker",
         "last known leader",
         *(["made_up"] if acks == "0" else []),
-    }  # fmt: skip
+    }
 
 
 @pytest.mark.parametrize(
@@ -221,12 +259,17 @@ def test_the_faults_behind_a_finding_are_those_of_its_cause_and_of_its_time(
     at_s: float | None, cause: str, found: set[str]
 ) -> None:
     faults = (
-        fault("stop", 20, 27), fault("4", 41, 44), fault("pause", 40, 50), fault("late", 60, 61),
-    )  # fmt: skip
+        fault("stop", 20, 27),
+        fault("4", 41, 44),
+        fault("pause", 40, 50),
+        fault("late", 60, 61),
+    )
     lost = report(
         offence(at_s, kind="explained", lost_by=cause),
-        anomaly="lost-write", faults=faults, kinds=("explained",),
-    )  # fmt: skip
+        anomaly="lost-write",
+        faults=faults,
+        kinds=("explained",),
+    )
     finding = TargetFinding(anomaly="lost-write", kinds=frozenset({"explained"}))
 
     assert suspects(lost, finding, ORIGIN_NS) == found
@@ -244,9 +287,11 @@ def of_search(name: str, anomaly: str) -> set[str]:
     path = (ROOT / "tests/unit/findings") / f"{name}.json"
     kept = json.loads(path.read_text(encoding="utf-8"))
     found = fingerprints(
-        Report.read(kept["report"]), contract=Contract(**kept["contract"]),
-        workload=kept["workload"], origin_ns=kept["origin_ns"],
-    )  # fmt: skip
+        Report.read(kept["report"]),
+        contract=Contract(**kept["contract"]),
+        workload=kept["workload"],
+        origin_ns=kept["origin_ns"],
+    )
     return {each.id for each in found if each.anomaly == anomaly}
 
 
@@ -256,11 +301,13 @@ def of_search(name: str, anomaly: str) -> set[str]:
         pytest.param("kip101-first", "kip101-second", "lost-write", id="KIP-101, two seeds"),
         pytest.param("kip279-first", "kip279-second", "epoch-disorder", id="KIP-279, two seeds"),
         pytest.param(
-            "lead-kept-without-log-1.1.1", "lead-kept-without-log-2.0.1", "epoch-disorder",
+            "lead-kept-without-log-1.1.1",
+            "lead-kept-without-log-2.0.1",
+            "epoch-disorder",
             id="a leader without its log, two versions",
         ),
     ],
-)  # fmt: skip
+)
 def test_one_defect_of_kafka_has_one_fingerprint(one: str, other: str, anomaly: str) -> None:
     assert of_search(one, anomaly) == of_search(other, anomaly) != set()
 
@@ -269,13 +316,15 @@ def test_one_defect_of_kafka_has_one_fingerprint(one: str, other: str, anomaly: 
     ("one", "other", "anomaly"),
     [
         pytest.param(
-            "kip279-first", "lead-kept-without-log-1.1.1", "epoch-disorder",
+            "kip279-first",
+            "lead-kept-without-log-1.1.1",
+            "epoch-disorder",
             id="KIP-279 and a leader without its log, one version",
         ),
         pytest.param("kip101-first", "kip966", "lost-write", id="KIP-101 and KIP-966"),
         pytest.param("kip966", "kafka5600", "lost-write", id="KIP-966 of records and of commits"),
     ],
-)  # fmt: skip
+)
 def test_two_defects_of_kafka_have_two_fingerprints(one: str, other: str, anomaly: str) -> None:
     first, second = of_search(one, anomaly), of_search(other, anomaly)
 

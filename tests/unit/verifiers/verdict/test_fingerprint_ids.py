@@ -51,12 +51,17 @@ def lost_write(contract=None, kind="explained", cause=None, faults=(), control="
         loss_causes=(replace(cause, id=1, text="any wording"),) if cause else (),
         faults=tuple(
             VerifiedFault(
-                id=name, name=name, target="", victims=(), injected_at_s=1, healed_at_s=2,
+                id=name,
+                name=name,
+                target="",
+                victims=(),
+                injected_at_s=1,
+                healed_at_s=2,
                 proven=True,
             )
             for name in faults
         ),
-    )  # fmt: skip
+    )
     (only,) = fingerprints(
         report, contract=Contract(**contract or {}), workload="send_poll", control=control
     )
@@ -116,9 +121,11 @@ def test_stored_search_findings_have_their_released_ids(name):
     stored = json.loads(((ROOT / "tests/unit/findings") / f"{name}.json").read_text("utf-8"))
 
     found = fingerprints(
-        Report.read(stored["report"]), contract=Contract(**stored["contract"]),
-        workload=stored["workload"], origin_ns=stored["origin_ns"],
-    )  # fmt: skip
+        Report.read(stored["report"]),
+        contract=Contract(**stored["contract"]),
+        workload=stored["workload"],
+        origin_ns=stored["origin_ns"],
+    )
 
     released = SEARCH_FINDINGS[name].split()
     assert all(each.has_id(listed) for each, listed in zip(found, released, strict=True))

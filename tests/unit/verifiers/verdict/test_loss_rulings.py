@@ -14,9 +14,14 @@ from verifiers.verdict.decision import evaluate_findings
 from verifiers.verdict.rulings import circumstances_of
 
 DECIDED = {
-    "id": "1", "event": "decided", "time_ns": 1, "fault": "power_loss", "victims": [1],
-    "target": "all", "traits": {"destroys_data": True},
-}  # fmt: skip
+    "id": "1",
+    "event": "decided",
+    "time_ns": 1,
+    "fault": "power_loss",
+    "victims": [1],
+    "target": "all",
+    "traits": {"destroys_data": True},
+}
 INJECTED = {"id": "1", "event": "injected", "time_ns": 2, "evidence": {"observed": True}}
 FAILED = {"id": "1", "event": "failed", "error": "The agent did not answer."}
 RUN = {

@@ -13,14 +13,22 @@ BOTH = "4.3.1 and 4.4.0"
 @pytest.mark.parametrize(
     ("at_ns", "upgraded_ns", "expected"),
     [
-        (9, 25, "4.3.1"), (10, 25, BOTH), (24, 25, BOTH), (25, 25, "4.4.0"), (None, 25, BOTH),
+        (9, 25, "4.3.1"),
+        (10, 25, BOTH),
+        (24, 25, BOTH),
+        (25, 25, "4.4.0"),
+        (None, 25, BOTH),
         (99, None, BOTH),
     ],
-)  # fmt: skip
+)
 def test_a_violation_names_the_versions_that_were_running(at_ns, upgraded_ns, expected):
     versions = VersionHistory(
-        old="4.3.1", old_protocol="4.3.1", new="4.4.0", restarts=RESTARTS, upgraded_ns=upgraded_ns,
+        old="4.3.1",
+        old_protocol="4.3.1",
+        new="4.4.0",
+        restarts=RESTARTS,
+        upgraded_ns=upgraded_ns,
         finalized_ns=None,
-    )  # fmt: skip
+    )
 
     assert versions.running(at_ns) == expected

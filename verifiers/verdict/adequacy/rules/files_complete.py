@@ -19,9 +19,11 @@ def files_complete(evidence: RunEvidence) -> RuleResult:
     inventory = evidence.history.inventory
     if inventory is None:
         return rule_result(
-            ["The history has no inventory (history/sealed.json), so missing files cannot be "
-             "detected. Seal the raw history again."],
-        )  # fmt: skip
+            [
+                "The history has no inventory (history/sealed.json), so missing files cannot be "
+                "detected. Seal the raw history again."
+            ],
+        )
     # A client that was killed before its first frame has an empty raw file.
     entries = [
         e for e in inventory.values() if isinstance(e, dict) and e.get("process") is not None

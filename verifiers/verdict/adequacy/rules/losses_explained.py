@@ -19,10 +19,15 @@ def losses_explained(evidence: RunEvidence) -> RuleResult:
         return not_applicable("No acknowledged record was lost.")
     unexplained = kinds.get("unexplained", 0) + kinds.get("unread", 0)
     is_known = bool(evidence.events.timeline.states)
-    reasons = [] if is_known else [
-        f"{lost:,} acknowledged records were lost, and the cause cannot be determined because the "
-        "leadership history of their partitions is unknown."
-    ]  # fmt: skip
+    reasons = (
+        []
+        if is_known
+        else [
+            f"{lost:,} acknowledged records were lost, and the cause cannot "
+            "be determined because the "
+            "leadership history of their partitions is unknown."
+        ]
+    )
     if unexplained and is_known:
         reasons.append(
             f"{unexplained:,} of {lost:,} lost records have no known cause, which no contract "

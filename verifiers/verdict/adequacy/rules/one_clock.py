@@ -17,8 +17,13 @@ def one_clock(evidence: RunEvidence) -> RuleResult:
     if own is None or not clocks:
         return not_applicable("The history does not record clock ids.")
     foreign = sorted(process for process, clock in clocks.items() if clock != own)
-    reasons = [
-        f"The times of client {named(foreign)} come from another clock than those of the faults, "
-        "so they cannot be compared. Run all clients on one machine."
-    ] if foreign else []  # fmt: skip
+    reasons = (
+        [
+            f"The times of client {named(foreign)} come from another clock "
+            "than those of the faults, "
+            "so they cannot be compared. Run all clients on one machine."
+        ]
+        if foreign
+        else []
+    )
     return rule_result(reasons, clocks=len({own, *clocks.values()}))

@@ -11,8 +11,13 @@ def one_value_one_fate(evidence: RunEvidence) -> RuleResult:
     If a value was sent or acknowledged twice, its presence in the log cannot be matched to a send.
     """
     twice = evidence.counted.fates.twice
-    reasons = [
-        f"{twice:,} values have more than one outcome, or were sent by more than one client: the "
-        "history contradicts itself. Look at history/send."
-    ] if twice else []  # fmt: skip
+    reasons = (
+        [
+            f"{twice:,} values have more than one outcome, or were sent by "
+            "more than one client: the "
+            "history contradicts itself. Look at history/send."
+        ]
+        if twice
+        else []
+    )
     return rule_result(reasons, sent_more_than_once=twice)

@@ -47,9 +47,10 @@ def test_planning_undoes_only_a_cordon_whose_run_has_ended(monkeypatch, age_s, i
     lease = {"metadata": {"annotations": changes}, "spec": spec}
     node, patches = {"metadata": {"annotations": {RUN_LABEL: "ours"}}}, []
     api = SimpleNamespace(
-        get=lambda path: lease if "leases" in path else node, close=lambda: None,
+        get=lambda path: lease if "leases" in path else node,
+        close=lambda: None,
         send=lambda _, path, body: patches.append((path, body["spec"])),
-    )  # fmt: skip
+    )
     found = SimpleNamespace(api=api, namespace="kafka", name="main")
     monkeypatch.setattr(connect, "Api", lambda _: api)
     monkeypatch.setattr(connect, "find_resource", lambda *_: found)

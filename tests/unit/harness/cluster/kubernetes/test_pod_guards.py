@@ -15,9 +15,13 @@ from tests.unit.fake_kubernetes import EVERYWHERE, Cluster
 
 pytestmark = pytest.mark.usefixtures("instant_time")
 OF_OWN_TOPICS = {
-    "add_partitions", "age_coordinators", "config_change", "leader_election", "reassign",
+    "add_partitions",
+    "age_coordinators",
+    "config_change",
+    "leader_election",
+    "reassign",
     "topic_recreate",
-}  # fmt: skip
+}
 """The operations that stop no node."""
 
 

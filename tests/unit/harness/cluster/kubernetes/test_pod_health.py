@@ -23,9 +23,10 @@ def quorum(*ends):
 
 
 HEALTHY = Health(
-    unready=frozenset(), partitions={("theirs", 0): partition(0, 1, 2)},
+    unready=frozenset(),
+    partitions={("theirs", 0): partition(0, 1, 2)},
     quorum=quorum(100, 100, 99),
-)  # fmt: skip
+)
 
 
 @pytest.mark.parametrize(

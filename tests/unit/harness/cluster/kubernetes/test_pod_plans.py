@@ -79,5 +79,6 @@ def test_the_role_without_agents_stays_in_the_clusters_namespace():
 
     assert {each["metadata"]["namespace"] for each in (account, role, binding)} == {"kafka"}
     assert {name for rule in secrets for name in rule["resourceNames"]} == {
-        "kafka-chaos", "main-cluster-ca-cert",
-    }  # fmt: skip
+        "kafka-chaos",
+        "main-cluster-ca-cert",
+    }
