@@ -13,6 +13,8 @@ from hypothesis import HealthCheck, settings
 
 from kafka_chaos.pytest_plugin import require_engine
 
+pytest.register_assert_rewrite("tests.experiments", "tests.suites.verdicts")
+
 # Deadlines would only measure the machine's load. The gate uses the same examples for every
 # change, and the nightly tier uses new ones.
 settings.register_profile(

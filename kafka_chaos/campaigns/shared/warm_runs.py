@@ -46,10 +46,15 @@ class WarmRuns:
         self._pool.close(say=say)
 
 
-def _shares_cluster(scenario: Scenario, seed: int) -> bool:
+def harms_data(scenario: Scenario, seed: int) -> bool:
+    """Return whether the plan destroys or damages what brokers have stored."""
     traits = [fault_traits(step.fault) for step in plan(scenario, seed)]
-    harms_data = any(each.destroys_data or each.damages_data for each in traits)
-    return workload_hooks(scenario.workload).application is not None and not harms_data
+    return any(each.destroys_data or each.damages_data for each in traits)
+
+
+def _shares_cluster(scenario: Scenario, seed: int) -> bool:
+    has_program = workload_hooks(scenario.workload).application is not None
+    return has_program and not harms_data(scenario, seed)
 
 
 def _cluster_was_correct(result: RunResult) -> bool:
