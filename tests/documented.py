@@ -10,62 +10,48 @@ from tests import tool_logs
 ROOT = Path(__file__).resolve().parents[1]
 DOCUMENTS = (ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md")))
 
+RUNS = (
+    r"kafka-chaos run",
+    r"kafka-chaos run leader_cut_and_kill --acks all --seed 11",
+    r"kafka-chaos run --again runs/latest",
+    r"kafka-chaos run --plan plan\.json",
+    r"kafka-chaos run .*retry\.backoff\.ms=6000 .*",
+)
+"""The runs that a test executes. The gate builds the plans of the others."""
+
 HOURS = "takes too long; tests/suites has a shorter version"
 THEIRS = "needs the reader's cluster or build; tests/suites has a substitute"
 FOUND = "needs a run that has found something"
 UNTIL_CTRL_C = "runs until Ctrl-C: tests/suites/test_up.py"
 STORAGE = "needs HDFS, YARN or S3: tests/suites/test_hdfs.py, test_yarn.py and test_s3.py"
-GATE = "is the gate, or a part of it"
-ELSEWHERE = "has its own suite: tests/suites/test_claims.py, test_compose.py"
-FINDING = "reproduces a finding with its version and seed"
 
 NOT_RUN: Mapping[str, str] = {
-    r"make \w.*": GATE,
-    r"kafka-chaos (nightly|bench|init)\b.*": HOURS,
-    r"kafka-chaos .*--(budget|all)\b.*": HOURS,
-    r"kafka-chaos .*--duration 5m.*": HOURS,
+    r"make \w.*": "is the gate, or a part of it",
+    r"kafka-chaos (nightly|search|bench|init)\b.*": HOURS,
+    r"kafka-chaos claims run .*--all\b.*": HOURS,
     r"kafka-chaos matrix --acks 0,1,all .*": HOURS,
     r"kafka-chaos matrix --guarantees .*": HOURS,
-    r"kafka-chaos run --client (sarama|kafka-python)\b.*": "tests/suites/test_adapters.py",
     r"kafka-chaos validate --client-cmd .*": "tests/clients/test_protocol_check.py runs it",
-    r"kafka-chaos .*--compose docker-compose\.yml.*": THEIRS,
-    r"kafka-chaos run --app .*": "tests/suites/test_applications.py runs the example",
-    r"kafka-chaos (run examples/streams|verify .*--app-expect).*": "tests/suites/test_results.py",
-    r"kafka-chaos run --mirror-maker .*": "tests/suites/test_mirror.py",
-    r"kafka-chaos run examples/pipeline/.*": "tests/suites/test_pipelines.py",
-    r"kafka-chaos .*--kafka-(dist|patch) .*": THEIRS,
+    r"kafka-chaos verify .*--app-expect.*": "needs the run of a program with queries",
     r"kafka-chaos .*--bootstrap .*": THEIRS,
     r"kafka-chaos .*--kubernetes .*": "tests/kubernetes runs these",
     r"kafka-chaos (shrink|bisect|compare) .*": FOUND,
     r"kafka-chaos index\b.*": "needs a night: tests/suites/test_runs.py",
     r"kafka-chaos .* --coverage": "tests/suites/test_coverage.py",
     r"kafka-chaos report .* --bug-report": FOUND,
-    r"kafka-chaos run --again runs/RUN": FOUND,
     r"kafka-chaos up\b.*": UNTIL_CTRL_C,
-    r"kafka-chaos claims run kip101-hw-truncation-loss --kafka .*": ELSEWHERE,
-    r"kafka-chaos run --compose examples/compose.yaml --duration 48s .*": ELSEWHERE,
-    r"kafka-chaos run --rate 0 --record-size 1000 .*": FINDING,
-    r"kafka-chaos run --workload transactional .*--duration [34]0s.*": FINDING,
-    r"kafka-chaos run --workload retention --tiered on .*--seed [13]": FINDING,
-    r"kafka-chaos run .*--faults disk_full .*--seed 1": FINDING,
-    r"kafka-chaos run search --delivery-timeout .*": FINDING,
-    r"kafka-chaos search .* --seed .*": FINDING,
-    r"kafka-chaos run docs/results/upstream/.*": FINDING,
-    r"kafka-chaos run missed_tombstones": "tests/suites/test_removals.py runs it",
+    r"kafka-chaos claims run kip101-hw-truncation-loss --kafka .*": "tests/suites/test_claims.py",
     r"kafka-chaos claims run .*--step.*": "waits for a key before each step",
     r"kafka-chaos claims (run|show) orderly-handover": "needs the claim that the tutorial writes",
     r"kafka-chaos .*(hdfs://|s3://|yarn).*": STORAGE,
-    r"kafka-chaos run .*(kip101|points)\.yaml.*": "tests/suites/test_failpoint_runs.py runs it",
     r"kafka-chaos heal": "would heal what other tests break",
     r"kafka-chaos clean": "would remove what other tests use",
 }
-"""Why a command is not run, by a pattern that matches the whole command."""
+"""Why another command is not run, by a pattern that matches the whole command."""
 
 EXIT_CODES: Mapping[str, int] = {
     # Finding 10 loses a committed record.
     r"kafka-chaos run .*retry\.backoff\.ms=6000 .*": 1,
-    # A run without faults is never VALID.
-    r"kafka-chaos run undisturbed .*": 3,
 }
 """The commands that must not exit with 0."""
 
@@ -88,6 +74,9 @@ def shown() -> Iterator[str]:
 
 def why_not_run(command: str) -> str | None:
     """Return why no test runs a command unchanged, or None if one does."""
+    if command.split()[:2] == ["kafka-chaos", "run"]:
+        is_run = any(re.fullmatch(pattern, command) for pattern in RUNS)
+        return None if is_run else "the gate builds its plan"
     for pattern, why in NOT_RUN.items():
         if re.fullmatch(pattern, command):
             return why

@@ -18,13 +18,6 @@ from tests.suites.verdicts import assert_nothing_new
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
 
-@pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    folder = tmp_path_factory.mktemp("reader")
-    documented.write_inputs(folder)
-    return folder
-
-
 def stored_exit_code(command, folder):
     """`verify` must repeat the verdicts that its runs have. Returns 0 for other commands."""
     is_plain = command.startswith("kafka-chaos verify") and "--self-test" not in command
@@ -33,14 +26,20 @@ def stored_exit_code(command, folder):
     return min(codes - {0}, default=0)
 
 
-@pytest.mark.parametrize("command", documented.run())
-def test_a_documented_command_gives_its_expected_verdict(
-    command: str, folder: Path, foreign_image: str
-) -> None:
-    if "| jq" in command and shutil.which("jq") is None:
-        pytest.skip("there is no jq")
+@pytest.mark.timeout(3600)
+def test_each_documented_command_gives_its_expected_verdict(tmp_path, subtests):
+    """One test, because a command reads what earlier ones have left."""
+    documented.write_inputs(tmp_path)
+    for command in documented.run():
+        with subtests.test(command):
+            check(command, tmp_path)
+
+
+def check(command: str, folder: Path) -> None:
+    if shutil.which("jq") is None:
+        command = command.partition(" | jq")[0]
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    variables = {**os.environ, "PATH": path, "CI": "1", "KAFKA_IMAGE": foreign_image}
+    variables = {**os.environ, "PATH": path, "CI": "1"}
     if re.match(r"kafka-chaos run( --|$)", command) and not re.search(
         r"--(duration|again|plan) ", command
     ):

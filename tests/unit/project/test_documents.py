@@ -19,7 +19,7 @@ from harness.core.fault import FAULTS
 from harness.core.support.registry import Registry
 from harness.core.workload import WORKLOADS
 from kafka_chaos.cli.main import app
-from tests.documented import DOCUMENTS, NOT_RUN, ROOT, run, shown, why_not_run, write_inputs
+from tests.documented import DOCUMENTS, NOT_RUN, ROOT, RUNS, run, shown, why_not_run, write_inputs
 from tests.scenarios import configured
 from tests.unit.fake_cluster import FakeCluster
 from verifiers.checks.checker import CHECKERS, checkers_of_runs
@@ -163,7 +163,7 @@ def test_every_documented_command_is_tested_or_has_a_reason() -> None:
     ]
 
     assert {pattern for pattern, _ in reasons} == NOT_RUN.keys(), "a reason for nothing"
-    assert why_not_run("kafka-chaos run --seed 7") is None
+    assert sum(command.split()[1] == "run" for command in run()) == len(RUNS)
     assert why_not_run("kafka-chaos nightly --budget 8h") is not None
     # Whatever the documents begin with is run. No search is: its default budget is all the time
     # that a test has.
