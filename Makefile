@@ -14,11 +14,11 @@ LOCK ?= constraints.txt
 OLD_KAFKA := 0.10.2.2
 # Chromium starts as root only without its sandbox.
 SCREENSHOT = chromium --headless $(if $(filter 0,$(shell id -u)),--no-sandbox) --hide-scrollbars --window-size=1280,1000 --screenshot
-BENCHES ?= segments verify verify-ops op-cycles verify-runs verify-compacted verify-app verify-results verify-long recording throughput faults start-up scaling
 
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+RECORDED := $(BIN)/python -m pytest -p tests.night.plugin -m nightly --verbose --durations=12
 BACKGROUND := $(BIN)/python -m tests.background
 # Limits the wait for a package index. macOS has no `timeout`.
 LIMIT := $(shell command -v timeout >/dev/null 2>&1 && echo timeout 1800)
@@ -27,74 +27,53 @@ sync = $(if $(filter output-sync,$(.FEATURES)),--output-sync=$(1))
 # Tests start hundreds of processes; without cached bytecode, each would compile its imports.
 export PYTHONDONTWRITEBYTECODE :=
 
-.PHONY: run test quick night-test night-spark night-suites guest-test hosts-test kubernetes-test random-histories checker-cases lock definitions mutants lint images unit clients spark suites lane-spark lane-unit lane-clusters benches pages docs gallery doctor clean ready
+.PHONY: run test quick night-test guest-test hosts-test kubernetes-test checker-cases lock definitions lint images unit clients spark suites gate-spark gate-unit gate-clusters pages docs gallery doctor clean ready
 .DELETE_ON_ERROR:
 
 run: ready
 	@$(BIN)/kafka-chaos run $(ARGS)
 
-# Three lanes run at once. The tests of clients and clusters depend on timing and mostly wait, so
-# they have priority. The other two lanes are one process each, and the longer one gets more CPU.
+# Three jobs run at once. The tests of clients and clusters depend on timing and mostly wait, so
+# they have priority. The other two jobs are one process each, and the longer one gets more CPU.
 test: $(INSTALLED)
-	@$(MAKE) --no-print-directory --jobs $(call sync,target) lane-spark lane-unit lane-clusters
+	@$(MAKE) --no-print-directory --jobs $(call sync,target) gate-spark gate-unit gate-clusters
 
-lane-spark:
+gate-spark:
 	@$(BACKGROUND) 5 $(MAKE) --no-print-directory spark SPARK_WORKERS=0
 
-lane-unit:
+gate-unit:
 	@$(BACKGROUND) 10 $(MAKE) --no-print-directory --jobs=1 lint unit UNIT_WORKERS=0
 
 # The output of the suites is shown at once, and that of any other target when it ends.
-lane-clusters: images clients
+gate-clusters: images clients
 	@$(MAKE) --no-print-directory $(call sync,none) suites
 
 # For development: no Docker, and one Spark job that covers every checker.
 quick: $(INSTALLED)
 	@$(MAKE) --no-print-directory --jobs=3 $(call sync,target) lint unit checker-cases
 
-# Slow and randomised tests, for a release. All parts run even if one fails.
-night-test: ready
-	@$(MAKE) --no-print-directory --keep-going --jobs=1 night-spark night-suites random-histories mutants benches
+# The tests outside the gate, the most urgent first: make night-test BUDGET=1h SUBJECT=mirror
+night-test: images definitions
+	@exec $(BIN)/python -m tests.night --budget '$(BUDGET)' --subject '$(SUBJECT)'
 
-night-spark: $(INSTALLED)
-	@echo "== nightly: unit, Spark and clients"
-	@$(BIN)/pytest -m nightly --durations=12 tests/unit tests/spark tests/clients
-
-# SUITES selects files by a shell pattern: make night-suites SUITES='[a-c]*'
-SUITES ?= *
-night-suites: $(INSTALLED)
-	@echo "== nightly: suites"
-	@$(BIN)/pytest -m nightly --durations=12 tests/suites/test_$(SUITES).py
-
-# In neither tier: it needs root and apt, and emulates a whole machine.
+# Not in night-test: it needs root and apt, and emulates a whole machine.
 guest-test: ready
 	@echo "== the fault agent on a QEMU guest with systemd, cgroup v2 and AppArmor"
-	@$(BIN)/pytest --capture=no --verbose --durations=12 tests/guest
+	@$(RECORDED) --capture=no tests/guest
 
-# In neither tier: it needs root, apt and micromamba. HOSTS selects: make hosts-test HOSTS='dind or podman'
+# Not in night-test: it needs root, apt and micromamba. HOSTS selects: make hosts-test HOSTS='dind or podman'
 hosts-test: ready
 	@echo "== runs on five kinds of engine"
-	@$(BIN)/pytest --verbose --durations=12 -k '$(HOSTS)' tests/hosts
+	@$(RECORDED) -k '$(HOSTS)' tests/hosts
 
-# In neither tier: it needs root, apt, micromamba and cgroup v1. TESTS selects: make kubernetes-test TESTS=cron
+# Not in night-test: it needs root, apt, micromamba and cgroup v1. TESTS selects: make kubernetes-test TESTS=cron
 kubernetes-test: ready
 	@echo "== runs on three Kubernetes nodes"
-	@$(BIN)/pytest --verbose --durations=12 -k '$(TESTS)' tests/kubernetes
-
-random-histories: $(INSTALLED)
-	@echo "== 5,000 random histories"
-	@DRAWN_HISTORIES=5000 DRAWN_SEED=$$(date +%s) \
-	  $(BIN)/pytest --hypothesis-profile=night -m "spark or not nightly" \
-	  tests/unit tests/clients tests/spark/test_run_reference.py tests/spark/test_op_reference.py \
-	  tests/spark/test_worse_runs.py
+	@$(RECORDED) -k '$(TESTS)' tests/kubernetes
 
 # Tests use no network, so Kafka's message definitions are downloaded first.
 definitions: $(INSTALLED)
 	@$(BIN)/python -c 'from harness.provision.message_definitions import codec; codec()'
-
-mutants: definitions
-	@echo "== mutation tests"
-	@$(BIN)/python -m tests.mutants
 
 unit: definitions
 	@echo "== unit tests"
@@ -117,12 +96,6 @@ checker-cases: $(INSTALLED)
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
 	@$(BIN)/pytest --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
-
-benches: $(INSTALLED)
-	@echo "== benchmarks: each fails on a regression from tests/bench/recorded.toml"
-	@missed=; for bench in $(BENCHES); do \
-	  echo "== $$bench"; $(BIN)/kafka-chaos bench $$bench || missed="$$missed $$bench"; \
-	done; test -z "$$missed" || { echo "Failed benchmarks:$$missed" >&2; exit 1; }
 
 lint: $(INSTALLED)
 	@echo "== style, import direction, types"

@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Iterator
 from functools import cache
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -31,6 +32,16 @@ settings.load_profile("gate")
 
 # The agent and the brokers' supervisor run only in Linux containers.
 collect_ignore = [] if sys.platform == "linux" else ["unit/compose"]
+
+
+_TESTS = Path(__file__).parent
+_OUTSIDE_THE_GATE = [_TESTS / name for name in ("bench", "guest", "hosts", "kubernetes")]
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Mark the core, and the folders that have no test of the gate, as nightly."""
+    if item.get_closest_marker("core") or any(map(item.path.is_relative_to, _OUTSIDE_THE_GATE)):
+        item.add_marker(pytest.mark.nightly)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

@@ -97,14 +97,10 @@ jobs:
       fail-fast: false
       matrix:
         goal:
-          - night-spark
-          # Together the suites can take longer than a hosted runner allows.
-          - night-suites SUITES='[a-c]*'
-          - night-suites SUITES='[d-o]*'
-          - night-suites SUITES='[!a-o]*'
-          - random-histories
-          - mutants
-          - benches
+          # Together they take longer than a hosted runner allows.
+          - night-test BUDGET=5h SUBJECT='program'
+          - night-test BUDGET=5h SUBJECT='docker and not program and not benchmark'
+          - night-test BUDGET=5h SUBJECT='benchmark or not (docker or program)'
           - test LOCK=
     runs-on: ubuntu-latest
     timeout-minutes: 350

@@ -24,6 +24,7 @@ After each trial, the run folders without a finding are reduced to their verdict
 """
 
 import argparse
+import subprocess
 import sys
 import threading
 from collections.abc import Iterator, Sequence
@@ -163,6 +164,15 @@ def _reject_unused_patterns(patterns: Sequence[str], bugs: Sequence[Bug]) -> Non
 
 
 def main(arguments: list[str]) -> int:
+    """Test the benchmark itself, since a wrong sign would waste hours, and then measure."""
+    _arguments(arguments)
+    own_tests = Path(__file__).with_name("power_tests")
+    command = [sys.executable, "-m", "pytest", "--quiet", "-m", "nightly", str(own_tests)]
+    tested = subprocess.run(command, stdout=sys.stderr, check=False)
+    return tested.returncode or run_trials(arguments)
+
+
+def run_trials(arguments: list[str]) -> int:
     """Run the trials and print the results. Return 1 if a goal is missed, 130 if interrupted."""
     given = _arguments(arguments)
     if given.set == _CLIENTS or (given.set is None and CLIENT_BUGS.keys() & given.bug):

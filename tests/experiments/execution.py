@@ -108,6 +108,7 @@ def _outcome_of(experiment: Experiment, folder: Path, shared: SharedCluster) -> 
             exit_code = start(experiment, folder, execute)
     finally:
         sys.stdout.write(printed.getvalue())
+    # The command has handled Ctrl-C by verifying a shorter run, which is no result of the row.
     if exit_code == INTERRUPTED:
         raise KeyboardInterrupt
     (result,) = results

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.mutants.__main__ import ROOT, Mutant, failure_of, read_mutants
+from tests.mutants.mutant import ROOT, Mutant, failure_of, read_mutants
 from tests.spark.stories import STORIES
 
 
@@ -25,7 +25,7 @@ def test_every_mutant_names_a_test_or_an_existing_case() -> None:
 def test_tests_that_run_out_of_time_have_not_noticed_a_mutant(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tests.mutants.__main__.LIMIT_S", 0)
+    monkeypatch.setattr("tests.mutants.mutant.LIMIT_S", 0)
     (tmp_path / "lease.py").write_text("heals = True")
     mutant = Mutant(what="nothing heals", file="lease.py", before="True", after="False", tests=())
 

@@ -360,7 +360,7 @@ def searches(monkeypatch: pytest.MonkeyPatch) -> Searches:
 @pytest.fixture
 def bench(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Callable[..., Any]:
     def call(*words: str) -> tuple[int, dict[str, Any]]:
-        code = power.main([*words, "--json", "--store", str(tmp_path)])
+        code = power.run_trials([*words, "--json", "--store", str(tmp_path)])
         return code, json.loads(capsys.readouterr().out)
 
     return call
@@ -488,7 +488,7 @@ def test_invalid_arguments_are_rejected_before_the_start(
     searches: Searches, tmp_path: Path, words: Sequence[str], sentence: str
 ) -> None:
     with pytest.raises(UsageError, match=sentence):
-        power.main([*words, "--store", str(tmp_path)])
+        power.run_trials([*words, "--store", str(tmp_path)])
 
     assert not searches
 
@@ -671,7 +671,7 @@ def test_a_page_without_the_markers_is_rejected_and_kept(tmp_path):
     path.write_text("Mine.")
 
     with pytest.raises(UsageError, match="needs the lines <!-- Generated: known bugs"):
-        power.main(["--trials", "0", "--store", str(tmp_path), "--page", str(path)])
+        power.run_trials(["--trials", "0", "--store", str(tmp_path), "--page", str(path)])
 
     assert path.read_text() == "Mine."
 
@@ -687,7 +687,7 @@ def test_the_published_tables_are_generated_from_the_published_trials(tmp_path):
 
     for bug_set in ("real", "clients", "known", "second"):
         words = ["--set", bug_set, "--trials", "0", "--store", str(DOCS), "--page", str(path)]
-        power.main(words)
+        power.run_trials(words)
 
     assert (blocks, path.read_text(encoding="utf-8")) == (4, published)
 

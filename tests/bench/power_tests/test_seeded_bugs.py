@@ -197,7 +197,7 @@ class Bench:
         return Verdict[verdict["verdict"]].exit_code, json.dumps(verdict)
 
     def __call__(self, *words):
-        code = power.main([*words, "--json", "--store", str(self.store)])
+        code = power.run_trials([*words, "--json", "--store", str(self.store)])
         return code, json.loads(self._capsys.readouterr().out)["bugs"]
 
 

@@ -119,4 +119,4 @@ def test_the_page_has_the_budget_and_the_leader_changes_of_the_latest_search():
 
 def test_an_unknown_real_bug_is_rejected(tmp_path):
     with pytest.raises(UsageError, match="has no KAFKA-1:"):
-        power.main(["--set", "real", "--bug", "KAFKA-1", "--store", str(tmp_path)])
+        power.run_trials(["--set", "real", "--bug", "KAFKA-1", "--store", str(tmp_path)])

@@ -7,7 +7,7 @@ import pytest
 from tests.bench._client_bugs import CLIENT_BUGS
 from tests.bench._client_signs import Run
 from tests.bench._fresh_signs import FRESH_SIGNS
-from tests.unit.project.test_client_signs import client, events, go_stack, kafkajs, write_run
+from tests.bench.power_tests.test_client_signs import client, events, go_stack, kafkajs, write_run
 
 
 def example(anomaly, kind, *, process=200, partition=None, **detail):

@@ -52,7 +52,7 @@ def bench(tmp_path, capsys, monkeypatch):
     def run(affected, fixed, *flags):
         repeats = {"kafka-python:2.2.7": affected, "kafka-python:2.2.9": fixed}
         (tmp_path / "repeats.json").write_text(json.dumps(repeats))
-        code = power.main(
+        code = power.run_trials(
             ["--bug", BUG, "--checkout", str(tmp_path), "--store", str(tmp_path), "--json", *flags]
         )
         printed = capsys.readouterr()
@@ -117,4 +117,4 @@ def test_a_resumed_bench_runs_only_the_missing_trials_and_writes_the_page(bench,
 )
 def test_a_bug_that_must_not_run_is_refused(tmp_path, flags, message):
     with pytest.raises(UsageError, match=message):
-        power.main(["--set", "clients", "--store", str(tmp_path), *flags])
+        power.run_trials(["--set", "clients", "--store", str(tmp_path), *flags])

@@ -1,20 +1,11 @@
-"""Break critical lines one at a time, and check that the tests detect each change.
+"""A mutant breaks one critical line. `mutants.toml` lists them, with the tests that must fail."""
 
-Usage: `python -m tests.mutants [--only WORDS] [--jobs 2]`. `mutants.toml` lists the changes and the
-tests that must fail. They are applied to a copy of the tree. The exit code is 1 if a mutant
-survives, and 2 if one cannot be tried: its line is gone, or its tests time out or fail without it.
-"""
-
-import argparse
 import os
-import queue
 import shutil
 import subprocess
 import sys
-import tempfile
 import tomllib
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -23,8 +14,6 @@ ROOT = Path(__file__).parents[2]
 MUTANTS = Path(__file__).with_name("mutants.toml")
 LIMIT_S = 600
 """For the tests of one mutant."""
-_BASELINE_LIMIT_S = 3600
-"""For the tests of all mutants on the unchanged tree."""
 _STORY_TEST = "tests/spark/test_stories.py::test_each_case_gives_its_expected_violations"
 _FAILED = 1
 """How pytest ends if tests failed."""
@@ -156,64 +145,3 @@ def failure_of(tree: Path, mutant: Mutant) -> str | None:
     if ended.returncode != _FAILED or not failed:
         raise RuntimeError(f"pytest ended with {ended.returncode}: {ended.stdout[-2000:]}")
     return failed[0].partition(" ")[2].partition(" - ")[0]
-
-
-def say(line: str) -> None:
-    sys.stdout.write(f"{line}\n")
-    sys.stdout.flush()
-
-
-def main(arguments: Sequence[str]) -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.mutants")
-    parser.add_argument("--only", default="", metavar="WORDS", help="those whose text has them")
-    parser.add_argument("--jobs", type=int, default=2, help="how many are tried at a time")
-    asked = parser.parse_args(arguments)
-    mutants = [m for m in read_mutants() if asked.only in f"{m.file} {m.what} {m.pytest_arguments}"]
-    survivors: list[Mutant] = []
-    troubles: list[Mutant] = []
-    with tempfile.TemporaryDirectory(prefix="kafka-chaos-mutants-") as folder:
-        trees: queue.SimpleQueue[Path] = queue.SimpleQueue()
-        for number in range(asked.jobs):
-            trees.put(copy_tree(Path(folder) / str(number)))
-
-        def attempt(mutant: Mutant) -> None:
-            tree = trees.get()
-            try:
-                noticed_by = failure_of(tree, mutant)
-            except RuntimeError as error:
-                troubles.append(mutant)
-                say(f"no answer  {mutant.what}: {error}")
-            else:
-                if noticed_by is None:
-                    survivors.append(mutant)
-                    say(f"SURVIVED   {mutant.what} ({mutant.file})")
-                else:
-                    say(f"noticed    {mutant.what}: {noticed_by}")
-            finally:
-                trees.put(tree)
-
-        ready = []
-        for mutant in mutants:
-            if (reason := mutant.reason_not_to_try(ROOT)) is None:
-                ready.append(mutant)
-            else:
-                troubles.append(mutant)
-                say(f"not tried  {mutant.what}: {reason}")
-        tree = trees.get()
-        tests = sorted({test for mutant in ready for test in mutant.pytest_arguments})
-        whole = run_tests(tree, tests, _BASELINE_LIMIT_S)
-        trees.put(tree)
-        if whole is None:
-            say(f"The tests did not end within {_BASELINE_LIMIT_S} s without any mutant.")
-            return 2
-        if whole.returncode != 0:
-            say(f"The tests fail without any mutant: {whole.stdout[-3000:]}")
-            return 2
-        with ThreadPoolExecutor(asked.jobs) as pool:
-            list(pool.map(attempt, ready))
-    say(f"{len(mutants)} mutants, {len(survivors)} survived, {len(troubles)} could not be tried")
-    return 1 if survivors else 2 if troubles else 0
-
-
-if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
