@@ -9,6 +9,7 @@ from harness.cluster.kafka_cluster import KafkaCluster
 from harness.core.cluster import Cluster, Lease
 from harness.core.errors import KafkaChaosError
 from harness.core.support.progress import Say
+from harness.run.parts import RunPart
 
 _POLL_S = 2.0
 _GONE_S = 10.0
@@ -17,7 +18,7 @@ _MAX_RESTARTS = 3
 _RESTART_LEASE = Lease(fault_id="restart", hold_s=0, limit_s=30)
 
 
-class Restarter:
+class Restarter(RunPart):
     """Restarts a broker as a service manager would, at most three times in a run.
 
     The supervisor keeps every exit status, so the verifier still reports the exit.
@@ -28,7 +29,7 @@ class Restarter:
         self._say = say
         self._restarts = Counter[int]()
 
-    def __call__(self, node_id: int) -> bool:
+    def restart_broker(self, node_id: int) -> bool:
         """Restart a broker; return False if it has used up its restarts."""
         if self._restarts[node_id] >= _MAX_RESTARTS:
             return False

@@ -4,7 +4,7 @@ Otherwise retention would empty the logs once the load has ended, and the cleane
 segments while they are copied.
 """
 
-from functools import partial
+from dataclasses import dataclass
 
 from harness.core.cluster import TopicSpec
 from harness.core.errors import KafkaChaosError
@@ -12,6 +12,7 @@ from harness.journals.log_starts import LOG_STARTS
 from harness.journals.topic_cleanup import TopicCleanup
 from harness.run.context import RunContext
 from harness.run.log_starts import LogStarts
+from harness.run.parts import RunPart
 from harness.run.watcher import Watcher
 
 _STOPPED = {
@@ -26,52 +27,68 @@ _STOPPED = {
 
 
 def control_cleanup(topics: tuple[TopicSpec, ...], context: RunContext) -> None:
-    """Start the watchers, and register what has to be done after the load."""
+    """Start the watchers, and add the parts that act after the load."""
     for topic in topics:
         if topic.record_bytes is None:
             continue
         cleanup = TopicCleanup.of(dict(topic.config))
         if cleanup.has_retention or topic.delete_records_s or cleanup.is_tiered:
-            _watch_log_starts(topic, context)
+            context.parts.add(_LogStartWatch(topic, context))
         if cleanup.has_retention or cleanup.compacts or cleanup.is_tiered:
-            context.after_load.append(partial(_stop_cleanup, topic, context))
-        if cleanup.is_tiered:
-            context.at_end.append(partial(_copy_remote, topic, context))
+            context.parts.add(_CleanedTopic(topic, context, is_tiered=cleanup.is_tiered))
 
 
-def _watch_log_starts(topic: TopicSpec, context: RunContext) -> None:
-    journal = LOG_STARTS.open(context.run_dir.path)
-    starts = LogStarts(context.cluster, topic, journal, context.seed)
-    starts.sampler.start()
-    if topic.delete_records_s:
-        starts.deleter.start()
+class _LogStartWatch(RunPart):
+    """Samples a topic's log start offsets, and deletes records while the load runs."""
 
-    def stop(watcher: Watcher) -> None:
+    def __init__(self, topic: TopicSpec, context: RunContext) -> None:
+        self._context = context
+        self._journal = LOG_STARTS.open(context.run_dir.path)
+        self._starts = LogStarts(context.cluster, topic, self._journal, context.seed)
+        self._starts.sampler.start()
+        if topic.delete_records_s:
+            self._starts.deleter.start()
+
+    def after_load(self) -> None:
+        self._stop(self._starts.deleter)
+
+    def close(self) -> None:
+        self._stop(self._starts.deleter)
+        self._stop(self._starts.sampler)
+        if not self._context.stop.is_set():
+            self._starts.sample_replicas()
+        self._journal.close()
+
+    def _stop(self, watcher: Watcher) -> None:
         watcher.stop()
-        context.note([watcher.failure] if watcher.failure else [])
-
-    def finish() -> None:
-        stop(starts.deleter)
-        stop(starts.sampler)
-        if not context.stop.is_set():
-            starts.sample_replicas()
-        journal.close()
-
-    context.after_load.append(partial(stop, starts.deleter))
-    context.at_end.append(finish)
+        self._context.note([watcher.failure] if watcher.failure else [])
 
 
-def _stop_cleanup(topic: TopicSpec, context: RunContext) -> None:
-    config = dict(topic.config)
-    settings = {key: value for key, value in _STOPPED.items() if config.get(key, value) != value}
-    try:
-        context.cluster.alter_topic(topic.name, settings)
-    except KafkaChaosError as error:
-        context.note([f"The cleanup of {topic.name} was not stopped for the final read: {error}"])
+@dataclass(frozen=True)
+class _CleanedTopic(RunPart):
+    """Stops the brokers' cleanup of a topic after the load, and copies its remote segments."""
 
+    topic: TopicSpec
+    context: RunContext
+    is_tiered: bool
 
-def _copy_remote(topic: TopicSpec, context: RunContext) -> None:
-    try:
-        context.cluster.copy_remote_segments(topic.name)
-    except (KafkaChaosError, OSError) as error:
-        context.note([f"The remote segments of {topic.name} were not copied: {error}"])
+    def after_load(self) -> None:
+        name, config = self.topic.name, dict(self.topic.config)
+        settings = {
+            key: value for key, value in _STOPPED.items() if config.get(key, value) != value
+        }
+        try:
+            self.context.cluster.alter_topic(name, settings)
+        except KafkaChaosError as error:
+            self.context.note(
+                [f"The cleanup of {name} was not stopped for the final read: {error}"]
+            )
+
+    def close(self) -> None:
+        if not self.is_tiered:
+            return
+        name = self.topic.name
+        try:
+            self.context.cluster.copy_remote_segments(name)
+        except (KafkaChaosError, OSError) as error:
+            self.context.note([f"The remote segments of {name} were not copied: {error}"])

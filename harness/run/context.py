@@ -5,7 +5,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Protocol
@@ -29,6 +29,7 @@ from harness.run.forks import Forks
 from harness.run.guard.of_client import guard_client
 from harness.run.guard.server import Guard
 from harness.run.neighbours import Neighbours
+from harness.run.parts import Closing, RunParts
 
 _STARTING_AT_ONCE = 2 * (os.cpu_count() or 1)
 """Dozens of interpreters that load a library at once make the brokers miss their heartbeats."""
@@ -90,18 +91,8 @@ class RunContext:
         wait_limit_s: see `Scenario`.
         neighbours, forks: what it shares with the other lanes of a search, if it is one.
         host_cluster: for a lane of a program, the cluster that its own is a part of.
-        restart_broker: called with the id of a broker that exited unexpectedly; returns whether
-            it was restarted.
-        await_working: called after recovery, before producers are stopped; returns whether the
-            cluster serves them.
-        await_progress: called after that; waits until each client has made progress or is stuck.
-        await_load: called before each fault, with a time limit; raises WaitTimeout to skip it.
         fault_state: the first entries of that of each fault.
-        await_pause: the same as `await_progress` before a burst, with a time limit in seconds.
-        catch_up: called after producers have stopped, before consumers are stopped.
-        has_read_all: after `catch_up`, whether the consumers are known to have every record.
-        after_load: called after producers have stopped, before `catch_up`.
-        at_end: called when the run ends, even after an error.
+        parts: what acts between the faults and in the run's ending.
     """
 
     cluster: KafkaCluster
@@ -126,16 +117,8 @@ class RunContext:
     neighbours: Neighbours = field(default_factory=Neighbours)
     forks: Forks | None = None
     host_cluster: KafkaCluster | None = None
-    restart_broker: Callable[[int], bool] = lambda _: False
-    await_working: Callable[[], bool] = lambda: True
-    await_progress: Callable[[], None] = lambda: None
-    await_pause: Callable[[float], None] = lambda _: None
-    await_load: Callable[[float], None] | None = None
     fault_state: dict[str, Any] = field(default_factory=dict)
-    catch_up: Callable[[], None] = lambda: None
-    has_read_all: Callable[[], bool] = lambda: False
-    after_load: list[Callable[[], None]] = field(default_factory=list)
-    at_end: list[Callable[[], None]] = field(default_factory=list)
+    parts: RunParts = field(default_factory=RunParts)
     _guard: Guard | None = None
 
     def start_clock(self) -> None:
@@ -165,7 +148,7 @@ class RunContext:
         if self._guard is None and self.client and self.client.kind == "command":
             say = self.progress.say
             self._guard = guard_client(self.client.command, self.cluster, self.give_up, say)
-            self.at_end.append(self._guard.close)
+            self.parts.add(Closing(self._guard.close))
         return self._guard.variables.get(GUARD, "") if self._guard else ""
 
     def resume_client(self, stopped: ClientProcess, **settings: object) -> ClientProcess:
@@ -235,10 +218,11 @@ class RunContext:
         self.note(stop_all(chosen, timeout_s=limit_s, patience_s=patience_s))
 
     def abandon_clients(self) -> None:
-        """Stop any clients that are still running, and record how every client exited."""
-        with ExitStack() as stack:
-            for end in reversed([*self.at_end, self._stop_remaining]):
-                stack.callback(end)
+        """Close the parts, stop any clients that still run, and record how each one exited."""
+        try:
+            self.parts.close()
+        finally:
+            self._stop_remaining()
 
     def _stop_remaining(self) -> None:
         left = [client for client in self.clients if client.is_running]

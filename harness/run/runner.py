@@ -304,12 +304,14 @@ class Runner:
         self._is_reusable &= not threads.has_stuck_threads
 
     def _recover(self, context: RunContext) -> None:
+        """Stop the load, in the order that `harness.run.parts` lists."""
+        parts = context.parts
         with context.phase("recover"):
             ended = self._await_recovery(context)
             self._raise_cause()
-            serves = self._has_recovered and context.await_working()
-            if self._has_recovered and not context.ended_early:
-                context.await_progress()
+            serves = self._has_recovered and parts.await_working()
+            if self._has_recovered:
+                parts.await_progress(is_served=serves)
             context.report_counts()
             limit_s = self.run.contract.delivery_timeout_ms / 1000 + 20
             # A cluster that has not recovered by now will not respond to in-flight requests.
@@ -318,13 +320,12 @@ class Runner:
             if serves and left_s < limit_s:
                 patience_s = left_s
             context.stop_clients("producer", limit_s=limit_s, patience_s=patience_s)
-            for step in context.after_load:
-                step()
+            parts.after_load()
             if any(client.is_running for client in context.clients):
                 if not ended:
-                    context.catch_up()
+                    parts.catch_up()
                 occurs(
-                    context.has_read_all,
+                    parts.has_read_all,
                     timeout_s=_CATCH_UP_S,
                     stop=self.stop,
                     what="the consumers to poll the last acknowledged records",
@@ -340,7 +341,9 @@ class Runner:
         """
         begin_ns = time.monotonic_ns()
         missing: Shortfall | None = None
-        ended = BrokerExits(context.cluster, context.left_down, restart=context.restart_broker)
+        ended = BrokerExits(
+            context.cluster, context.left_down, restart=context.parts.restart_broker
+        )
         try:
             context.cluster.await_full_isr(
                 context.topics,

@@ -19,13 +19,11 @@ from harness.core.cluster import TopicSpec
 from harness.core.contract import Contract
 from harness.core.deployment.needs import cluster_to_start, doctor_checks
 from harness.core.deployment.spec import ClusterSpec
-from harness.core.errors import WaitTimeout
 from harness.core.fault import brief
 from harness.core.scenario import Scenario, Step
 from harness.core.schedule import Mix, longest_outage_s
 from harness.core.secrets.commands import require_passwords
 from harness.core.settings.record import settings_of
-from harness.core.wait import occurs, wait_until
 from harness.core.workload import (
     WORKLOADS,
     ClientSpec,
@@ -36,11 +34,11 @@ from harness.core.workload import (
 )
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.fault_table import FaultJournal
-from harness.run.backlog import await_appended, end_full_speed, limit_backlog
+from harness.run.backlog import end_full_speed, limit_backlog
 from harness.run.broker_exits import BrokerExits, Restarter
 from harness.run.churn import Churn
 from harness.run.cleanup_control import control_cleanup
-from harness.run.client_process import ClientProcess
+from harness.run.client_parts import Consumers, Group, Producers, WatchedClients
 from harness.run.cluster_watch import ClusterWatch
 from harness.run.context import RunContext
 from harness.run.group_watch import EVERY_S, LANE_EVERY_S, GroupWatch
@@ -48,6 +46,7 @@ from harness.run.injector import Injector
 from harness.run.nemesis import Nemesis, never_heard, plan, plan_json, with_run_ids
 from harness.run.old_epochs import use_up_epochs
 from harness.run.operation_hosting import host_operations
+from harness.run.parts import Closing
 from harness.run.preparation import prepare_faults
 from harness.run.progress_watch import ProgressWatch
 from harness.run.replica_limit import expected_replica_bytes
@@ -56,28 +55,9 @@ from harness.run.steady import await_steady
 from harness.run.step_limits import WIND_DOWN_S, StepLimits
 from harness.run.user_commands import commands_of
 
-_WORKING_S = 120.0
-"""Timeout for a healed cluster to serve every producer again.
-
-After a coordinator change, a transactional producer abandons its request and restarts only after
-Kafka's default transaction timeout of 60 s.
-"""
-_READ_S = 60.0
-"""Timeout for consumers to read the remaining records, including a rebalance."""
-_MIN_READ_FRACTION = 0.95
-"""Below 1, because a log can end in control or aborted records that consumers never receive.
-
-It is stricter than the verifier's readers-read rule, so a run that reaches it passes that rule.
-"""
-_SHORT_LOG = 100
-"""In a shorter log, control and aborted records can be the majority."""
-_MIN_TOTAL_READ_FRACTION = 0.9
-"""Over all logs, including short ones. The same as in the readers-read rule."""
 _POLL_S = 0.5
 _CONFIRM_MOVES_S = 60.0
 """Timeout for confirming the last membership change of a consumer group."""
-_CATCH_UP_S = 300.0
-"""Timeout for a consumer group to process the remaining records."""
 _OVERRUN = 1.1
 """In a run with a deadline, no pattern begins after this multiple of its duration."""
 
@@ -178,12 +158,11 @@ class ScenarioRun:
     def carry_out(self, context: RunContext) -> None:
         """Start the clients, wait for steady load, and inject the faults."""
         context.wait_limit_s = self.scenario.wait_limit_s
-        context.await_working = partial(_await_working, context)
-        context.catch_up = partial(_await_read, context)
-        if self.contract.acks == "0":
-            context.after_load.append(partial(await_appended, context))
+        context.parts.add(Producers(context, are_acknowledged=self.contract.acks != "0"))
+        if not isinstance(self.scenario.workload, Grouped):
+            context.parts.add(Consumers(context))
         if self.scenario.keeps_going and context.cluster.spec.backend.reaches_nodes:
-            context.restart_broker = Restarter(context.cluster, context.progress.say)
+            context.parts.add(Restarter(context.cluster, context.progress.say))
         if not context.cluster.spec.backend.owns_cluster:
             context.progress.say(_planned_faults(self._possible_steps(context.seed)))
         use_up_epochs(self.scenario.workload, context)
@@ -200,10 +179,9 @@ class ScenarioRun:
             context.start_clients(workload.clients(self.contract), per_process=per_process)
             await_steady(context)
         progress_watch = ProgressWatch(context)
-        context.await_progress = progress_watch.await_progress
-        context.await_pause = progress_watch.await_pause
-        context.after_load.insert(0, progress_watch.close)
-        context.at_end.append(progress_watch.close)
+        # The watch must end before any part waits without load, or idle clients would seem stuck.
+        context.parts.add(WatchedClients(context, progress_watch), is_first=True)
+        context.parts.add(Closing(progress_watch.close))
         if not isinstance(workload, Grouped):
             is_flood = self.scenario.keeps_going and workload_hooks(workload).rate_per_s == 0
             tasks = [partial(end_full_speed, context, self.scenario.duration_s)] if is_flood else []
@@ -218,20 +196,16 @@ class ScenarioRun:
         churn = Churn(
             workload, self.scenario.moves(context.seed), context, watch, seen_s=_CONFIRM_MOVES_S
         )
-        context.at_end.append(churn.close)
+        context.parts.add(Closing(churn.close))
         progress_watch.moves = churn.disturbed_ns
         progress = None
         if limits is not None:
             transactional = bool(transactional_ids_of(workload))
             progress = ShareProgress(context, watch, limits, transactional=transactional)
-        context.catch_up = partial(churn.catch_up, limit_s=_CATCH_UP_S, progress=progress)
-        if workload_hooks(workload).group_reset == "latest":
-            context.await_working = lambda: (
-                _await_working(context) and _await_commits(workload, context)
-            )
+        context.parts.add(Group(context, workload, churn, progress))
         if self.scenario.keeps_going and limits is None:
             load_over = threading.Event()
-            context.at_end.append(load_over.set)
+            context.parts.add(Closing(load_over.set))
             threading.Thread(
                 target=limit_backlog, args=(context, load_over), name="backlog", daemon=True
             ).start()
@@ -255,7 +229,8 @@ class ScenarioRun:
         if from_s:
             steps = tuple(replace(step, at_s=round(step.at_s - from_s, 2)) for step in steps)
         duration_s = self.scenario.duration_s - from_s
-        journal, await_load = FaultJournal(context.run_dir.path), context.await_load
+        journal, parts = FaultJournal(context.run_dir.path), context.parts
+        await_load = parts.await_load if parts.watches_load else None
         ending = apps[0].stop if apps else threading.Event()
         injector = Injector(
             cluster=context.cluster,
@@ -277,11 +252,11 @@ class ScenarioRun:
             has_full_isr=lambda: context.cluster.has_full_isr(context.topics),
             listen=never_heard if watch is None else watch.listen,
             destroys_at_most=self.scenario.survivable_losses,
-            is_vain=BrokerExits(context.cluster, restart=context.restart_broker).is_permanent,
+            is_vain=BrokerExits(context.cluster, restart=parts.restart_broker).is_permanent,
             limits=limits,
             await_load=await_load,
             # Only one lane may wait for a program.
-            await_pause=await_load if _has_only_operations(steps) and apps else context.await_pause,
+            await_pause=await_load if _has_only_operations(steps) and apps else parts.await_pause,
             begun=past,
         )
         host_operations(nemesis, steps, context)
@@ -373,109 +348,3 @@ def _planned_faults(steps: Sequence[Step]) -> str:
 
 def _has_only_operations(steps: Sequence[Step]) -> bool:
     return all(step.lane == "operations" for step in steps if not step.case)
-
-
-def _await_working(context: RunContext) -> bool:
-    """Wait until every producer receives a new acknowledgement; return False on timeout.
-
-    Without this evidence that the cluster works again, the verdict is UNKNOWN.
-    """
-    if context.ended_early:
-        return True
-    healed_ns = time.monotonic_ns()
-    before: dict[int, int] = {}
-
-    def is_served(client: ClientProcess) -> bool:
-        if not client.is_running:
-            return True
-        counts: Mapping[str, int] = client.counts
-        # Counters reported before healing may omit earlier acknowledgements.
-        return counts.get("t_ns", 0) > healed_ns and (
-            counts["ok"] > before.setdefault(client.spec.process, counts["ok"])
-        )
-
-    producers = [client for client in context.clients if client.spec.role == "producer"]
-    try:
-        # A list, not a generator: every producer's baseline must be set on the first poll.
-        wait_until(
-            lambda: all([is_served(client) for client in producers]),
-            timeout_s=min(_WORKING_S, context.wait_limit_s),
-            stop=context.stop,
-            what="an acknowledgement for every producer after the last healing",
-        )
-    except WaitTimeout as error:
-        context.progress.say(str(error))
-        return False
-    return True
-
-
-def _await_commits(workload: Grouped, context: RunContext) -> bool:
-    """Keep the load on until the group has committed in every partition, or is stuck.
-
-    A member that starts at the end of a partition commits nothing until it gets another record.
-    """
-    admin, topic = context.cluster.admin, workload.topic
-
-    def has_all_commits() -> bool:
-        partitions = sorted(number for _, number in admin.partitions(topic))
-        committed = admin.group_offsets(workload.group, topic, partitions)
-        return bool(partitions) and all(committed.get(number, 0) > 0 for number in partitions)
-
-    occurs(
-        has_all_commits,
-        timeout_s=workload.stuck_after_s,
-        interval_s=_POLL_S,
-        stop=context.stop,
-        what="the group's first commit in every partition",
-    )
-    return True
-
-
-def _await_read(context: RunContext) -> None:
-    """Wait until the consumers are near the end of every log, or until the timeout.
-
-    Otherwise a consumer could be stopped during a rebalance, with records still unread.
-    """
-    ends = {topic: context.cluster.log_ends(topic) for topic in context.topics}
-    readers: dict[str, list[ClientProcess]] = {}
-    for client in context.clients:
-        # A consumer that pauses is meant to fall behind.
-        is_slow = client.spec.settings.get("pause_s")
-        if client.spec.role == "consumer" and client.is_running and not is_slow:
-            # A group counts as one reader. Custom clients may not have these settings.
-            group = client.spec.settings.get("config", {}).get("group.id")
-            readers.setdefault(str(group or client.spec.process), []).append(client)
-
-    def has_read(
-        members: Sequence[ClientProcess], fraction: float = _MIN_TOTAL_READ_FRACTION
-    ) -> bool:
-        settings = members[0].spec.settings
-        topic = str(settings.get("topic", ""))
-        known = ends.get(topic, {})
-        polled = [client.counts.get("last_polled", {}) for client in members]
-        read = length = 0
-        for number in settings.get("partitions", known):
-            end, partition = known.get(number, 0), f"{topic}-{number}"
-            position = 1 + max(last.get(partition, -1) for last in polled)
-            if end >= _SHORT_LOG and position < _MIN_READ_FRACTION * end:
-                return False
-            read, length = read + min(position, end), length + end
-        return read >= fraction * length
-
-    consumers = sum(client.spec.role == "consumer" for client in context.clients)
-    has_ends = all(len(ends[topic]) == context.cluster.partition_count(topic) for topic in ends)
-    followed = [c for own in readers.values() for c in own if c.spec.settings.get("topic") in ends]
-    if has_ends and len(followed) == consumers:
-        context.has_read_all = lambda: all(has_read(own, 1.0) for own in readers.values())
-
-    def is_read() -> bool:
-        context.report_counts()
-        return all(map(has_read, readers.values()))
-
-    occurs(
-        is_read,
-        timeout_s=_READ_S,
-        stop=context.stop,
-        interval_s=_POLL_S,
-        what="consumers to reach the end of the logs",
-    )

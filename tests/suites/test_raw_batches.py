@@ -96,7 +96,7 @@ def test_a_transaction_that_no_coordinator_ends_is_found(
 ) -> None:
     # Nobody reads beyond it, so no reader comes to its end.
     monkeypatch.setattr("harness.run.runner._READERS_S", 20.0)
-    monkeypatch.setattr("harness.run.scenario_run._READ_S", 1.0)
+    monkeypatch.setattr("harness.run.client_parts._READ_S", 1.0)
     step = Step(at_s=5.0, fault=HangingTransaction(), target=LeaderOf("orders", 0), hold_s=1.0)
     # Since KIP-890 brokers ask the coordinator first, unless they are told not to.
     cluster = ClusterSpec(config=(("transaction.partition.verification.enable", "false"),))

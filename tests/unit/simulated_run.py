@@ -22,6 +22,7 @@ from harness.journals.app import Unreplicated
 from harness.journals.faults import read_faults
 from harness.run.app import commits, ending, evictions, groups, pipeline, session
 from harness.run.kinds import run_of
+from harness.run.parts import RunParts
 from harness.run.watcher import Watcher
 from tests.scenarios import scenario_of
 from tests.unit.program_model import BLOCKED, GROUP, INPUT, OUTPUT, PARTITIONS, Relay
@@ -168,10 +169,11 @@ class SimulatedRun:
         """Run the checklist. Return the verdict, for which a few lines stand in for Spark."""
         run_of(self.scenario)._apply_load(self.context)
         self.cases_ended_s = self.now_s
-        self.context.await_working()
+        parts = self.context.parts
+        parts.await_progress(is_served=parts.await_working())
         self.clients[0].rate_per_s = None
-        for step in (*self.context.after_load, *self.context.at_end):
-            step()
+        parts.after_load()
+        parts.close()
         app = self.record = read_app(self._path, self.app.spec)
         self.faults = read_faults(self._path)
         run = Fake(app=app, journal=self.faults, info=Fake(skip=self.scenario.skip))
@@ -333,7 +335,5 @@ class SimulatedRun:
             start_clients=start_clients,
             resume_client=resume_client,
             stop_clients=lambda *_, **__: None,
-            await_working=lambda: True,
-            after_load=[],
-            at_end=[],
+            parts=RunParts(),
         )

@@ -19,11 +19,13 @@ from harness.run.app.comparer import check_queries
 from harness.run.app.driver import run_checklist
 from harness.run.app.guarding import announce_unguarded
 from harness.run.app.lanes import Lane, Lanes
+from harness.run.app.path_recovery import PathRecovery
 from harness.run.app.pipeline import Pipeline
 from harness.run.app.startup import STARTING, Startup
 from harness.run.context import RunContext
 from harness.run.forks import Forks
 from harness.run.nemesis import plan
+from harness.run.parts import Closing, RunPart
 from harness.run.scenario_run import ScenarioRun
 
 _LANE_TICK_S = 0.2
@@ -97,7 +99,7 @@ class AppRun(ScenarioRun):
             context.host_cluster = lane.lanes.context.cluster
         else:
             context.forks = Forks(producers_apart=True)
-            context.at_end.append(context.forks.close)
+            context.parts.add(Closing(context.forks.close))
             lanes = Lanes(
                 scenario=scenario,
                 spec=self.spec,
@@ -129,5 +131,16 @@ class AppRun(ScenarioRun):
             ledger.forget_arrived()
         kinds = {step.lane for step in steps if not step.case}
         app.has_other_lanes = kinds not in ({"faults"}, {"operations"})
-        context.await_load = app.recovery.await_processing
+        context.parts.add(_Processing(app.recovery))
         self._inject_faults(context, apps=app.stages, from_s=used_s)
+
+
+@dataclass(frozen=True)
+class _Processing(RunPart):
+    """Delays each fault until the programs process their inputs again."""
+
+    recovery: PathRecovery
+    watches_load = True
+
+    def await_load(self, limit_s: float) -> None:
+        self.recovery.await_processing(limit_s)

@@ -12,6 +12,7 @@ from harness.processes.launchers import launchers_in, privileged_in
 from harness.run.context import RunContext
 from harness.run.guard.of_cluster import rules_for
 from harness.run.guard.server import Guard
+from harness.run.parts import Closing
 
 _ADVICE = (
     "Let all of its clients use KAFKA_BOOTSTRAP_SERVERS. Only if it is meant to use the real data "
@@ -46,7 +47,7 @@ def start_guard(spec: AppSpec, setup: AppSetup, context: RunContext) -> Guard:
 
     rules.unguarded = unguarded
     guard = Guard(rules, context.give_up)
-    context.at_end.append(guard.close)
+    context.parts.add(Closing(guard.close))
     return guard
 
 

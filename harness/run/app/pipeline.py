@@ -37,6 +37,7 @@ from harness.run.app.session import AppSession
 from harness.run.app.surroundings import Surroundings
 from harness.run.app.throttle import Throttle
 from harness.run.context import RunContext
+from harness.run.parts import Closing
 from harness.run.watcher import Watcher
 
 _POLL_S = 0.25
@@ -67,7 +68,7 @@ class Pipeline:
         self.can_transact = permits_transactions(admin, access, context.cluster.spec)
         self.stages: list[AppSession] = []
         self.watchers: list[Watcher] = []
-        context.at_end.append(self._close)
+        context.parts.add(Closing(self._close))
         clock = setup.formats.clock and setup.formats.clock.starting(datetime.now(UTC))
         formats = replace(setup.formats, seed=context.seed, clock=clock)
         formats = preparation.prepare(spec, setup.command, formats, around, context)
@@ -129,7 +130,7 @@ class Pipeline:
             record=self.record,
             dump_problem=lambda: self.clients.dump.get("problem", ""),
         )
-        self._context.at_end.append(results.close)
+        self._context.parts.add(Closing(results.close))
         return ByQueries(
             results=results, follow_reads=self.follow_reads, check_placement=self._check_placement
         )

@@ -19,7 +19,7 @@ from harness.run.app import probes, readiness
 from harness.run.app.command_runtime import log_file
 from harness.run.app.commits import MAX_GROUPS
 from harness.run.app.control import Control
-from harness.run.app.ending import schedule_ending
+from harness.run.app.ending import Ending
 from harness.run.app.pipeline import Pipeline
 from harness.run.app.session import AppSession
 from harness.run.context import RunContext
@@ -145,7 +145,7 @@ class Startup:
         if control.sentence:
             context.progress.say(control.sentence)
             context.note([control.sentence])
-        schedule_ending(path, context, control)
+        context.parts.add(Ending(path, context, control))
         return control
 
     def _examine(self, app: AppSession, control: Control, *, is_hit: bool) -> None:

@@ -31,6 +31,7 @@ from harness.run.app.service_runtime import ServiceRuntime
 from harness.run.context import RunContext
 from harness.run.guard.addresses import LOCALHOST, address_in
 from harness.run.guard.rules import ConnectionRules
+from harness.run.parts import Closing
 from harness.security.client_files import PROPERTIES, with_credentials
 
 _LOG_LINES = 20_000
@@ -74,12 +75,12 @@ class Surroundings:
             self._start_endpoint(spec.endpoint, setup, context) if spec.endpoint else None
         )
         if self._compose:
-            context.at_end.append(self._save_logs)
+            context.parts.add(Closing(self._save_logs))
             self._start_services(self._compose)
         self.registry_url = spec.registry and self._registry_url(spec.registry)
         if self.registry_url and not (self.registries or setup.formats.may_register):
             proxy = RegistryProxy(self.registry_url)
-            context.at_end.append(proxy.close)
+            context.parts.add(Closing(proxy.close))
             self.variables["SCHEMA_REGISTRY_URL"] = proxy.url
             self._guard.rules.registry = address_in(self.registry_url)
         elif self.registry_url and "@" not in self.registry_url:
@@ -211,7 +212,7 @@ class Surroundings:
             compares_bodies=queries.actual is not None,
             data_names=frozenset(words),
         )
-        context.at_end.append(endpoint.close)
+        context.parts.add(Closing(endpoint.close))
         self.variables |= {"APP_ENDPOINT_URL": endpoint.url, "APP_ENDPOINT_LOG": str(log)}
         return endpoint
 

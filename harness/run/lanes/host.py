@@ -150,7 +150,7 @@ class _LaneRun(ScenarioRun):
             with nullcontext() if self.real == "none" else exposed:
                 ScenarioRun._inject_faults(self, context, *tasks, **options)
                 # A suspect in the shelter would hold up every other lane.
-                context.await_pause(math.inf)
+                context.parts.await_pause(math.inf)
         finally:
             self._record_real_faults(context.run_dir, earlier)
 

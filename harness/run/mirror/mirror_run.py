@@ -16,6 +16,7 @@ from harness.run.context import RunContext
 from harness.run.mirror.failover import Failover
 from harness.run.mirror.session import MirrorSession
 from harness.run.nemesis import plan
+from harness.run.parts import Closing, RunPart
 from harness.run.scenario_run import ScenarioRun
 
 
@@ -36,12 +37,13 @@ class MirrorRun(ScenarioRun):
 
     def _apply_load(self, context: RunContext) -> None:
         context.spoils_cluster, scope = True, ExitStack()
-        context.at_end.append(scope.close)
+        context.parts.add(Closing(scope.close))
         with context.phase("mirror", "the target and MirrorMaker to start"):
             session = MirrorSession(self.spec, self.topics(context.seed)[0], context, scope)
             session.start()
             session.baseline()
-        context.fault_state[MIRROR], context.await_load = session.worker, session.await_copying
+        context.fault_state[MIRROR] = session.worker
+        context.parts.add(_Copying(session))
         ScenarioRun._apply_load(self, context)
         if context.stop.is_set() or context.ended_early:
             return
@@ -53,13 +55,31 @@ class MirrorRun(ScenarioRun):
             # Further attempts at a step have other ids than numbers.
             lose = partial(failover.lose_source, len(plan(self.scenario, context.seed)) + 1)
             if _succeeds(lose, "The failover was not completed", context):
-                read = partial(failover.read, context.run_dir.path)
-                context.after_load.append(partial(_finish, read, context))
+                context.parts.add(_FinalRead(failover, context))
         session.worker.require_routes()
 
 
-def _finish(read: Callable[[], None], context: RunContext) -> None:
-    _succeeds(read, "The clusters of the mirror were not read", context)
+@dataclass(frozen=True)
+class _Copying(RunPart):
+    """Delays each fault until the mirror copies again."""
+
+    session: MirrorSession
+    watches_load = True
+
+    def await_load(self, limit_s: float) -> None:
+        self.session.await_copying(limit_s)
+
+
+@dataclass(frozen=True)
+class _FinalRead(RunPart):
+    """Reads both clusters after a completed failover."""
+
+    failover: Failover
+    context: RunContext
+
+    def after_load(self) -> None:
+        read = partial(self.failover.read, self.context.run_dir.path)
+        _succeeds(read, "The clusters of the mirror were not read", self.context)
 
 
 def _succeeds(step: Callable[[], None], problem: str, context: RunContext) -> bool:

@@ -12,6 +12,7 @@ from harness.core.support.progress import Progress
 from harness.journals.run_dir import Journal, RunDir
 from harness.run.context import RunContext
 from harness.run.disk_watch import DiskWatch
+from harness.run.parts import Closing
 from harness.run.runner import Runner
 from tests.unit.harness.run import test_runner
 from tests.unit.harness.run.test_runner import Execute, Pool, ShortRun
@@ -35,7 +36,9 @@ def test_a_disk_that_fills_in_any_phase_costs_neither_the_heal_nor_the_clean_up(
             monkeypatch.setattr("shutil.disk_usage", lambda _: SimpleNamespace(free=0))
 
     def work(context: RunContext) -> None:
-        context.at_end += [write, lambda: done.append("closed")] * (phase == "heal")
+        if phase == "heal":
+            context.parts.add(Closing(write))
+            context.parts.add(Closing(lambda: done.append("closed")))
         with context.phase("faults"), context.phase("heal"):
             done.append("healed")
 

@@ -32,9 +32,11 @@ from harness.journals.internal_topics import ReplicationSettings
 from harness.journals.run_dir import RunDir
 from harness.journals.samples import ClockSample
 from harness.run.backlog import await_appended
+from harness.run.client_parts import Consumers, Producers
 from harness.run.context import RunContext
+from harness.run.parts import RunPart
 from harness.run.runner import KeepCluster, Runner
-from harness.run.scenario_run import ScenarioRun, _await_read, _await_working
+from harness.run.scenario_run import ScenarioRun
 from tests.unit.fake_cluster import FakeCluster
 
 EIGHT_HOURS_S = 8 * 3600.0
@@ -163,6 +165,41 @@ class ShortRun:
         self.work(context)
 
 
+@dataclass
+class Part(RunPart):
+    """Logs the phases of the ending, and raises in the one that it `fails_in`."""
+
+    name: str
+    calls: list[str]
+    serves: bool = True
+    fails_in: str = ""
+
+    def _log(self, phase: str) -> None:
+        self.calls.append(f"{phase} {self.name}")
+        if phase == self.fails_in:
+            raise ClusterBroken(f"{self.name} failed")
+
+    def await_working(self) -> bool:
+        self._log("await_working")
+        return self.serves
+
+    def await_progress(self, *, is_served: bool) -> None:
+        self._log(f"await_progress({is_served})")
+
+    def after_load(self) -> None:
+        self._log("after_load")
+
+    def catch_up(self) -> None:
+        self._log("catch_up")
+
+    def has_read_all(self) -> bool:
+        self._log("has_read_all")
+        return True
+
+    def close(self) -> None:
+        self._log("close")
+
+
 Execute = Callable[..., tuple[RunDir, Pool]]
 
 
@@ -245,7 +282,7 @@ def test_producers_of_a_dead_cluster_soon_abandon_their_sends(
     monkeypatch.setattr(RunContext, "stop_clients", stop)
 
     def work(context: RunContext) -> None:
-        context.await_working = lambda: serves
+        context.parts.add(Part("a", [], serves=serves))
 
     short = PartitionState(leader=1, isr=(1, 2), replicas=(1, 2, 3))
     missing = Shortfall(answered=True, unregistered=(3,), partitions={("orders", 0): short})
@@ -253,6 +290,63 @@ def test_producers_of_a_dead_cluster_soon_abandon_their_sends(
     execute(ShortRun(work), missing=None if is_whole else missing)
 
     assert patience == [None if is_whole and serves else 10.0]
+
+
+@pytest.fixture
+def end_with(execute: Execute, monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
+    """Return a function that ends a run with two parts and one running client."""
+
+    def end(calls: list[str], **of_first: Any) -> None:
+        def work(context: RunContext) -> None:
+            context.clients.append(cast("Any", SimpleNamespace(is_running=True, counts={})))
+            context.parts.add(Part("b", calls))
+            context.parts.add(Part("a", calls, **of_first), is_first=True)
+
+        monkeypatch.setattr(RunContext, "stop_clients", lambda _, role, **__: calls.append(role))
+        monkeypatch.setattr(RunContext, "_stop_remaining", lambda _: calls.append("other clients"))
+        monkeypatch.setattr(Runner, "_final_reads", lambda *_: calls.append("final read"))
+        execute(ShortRun(work))
+
+    return end
+
+
+def test_a_run_ends_phase_by_phase_with_all_its_parts(end_with: Callable[..., None]) -> None:
+    end_with(calls := [])
+
+    assert calls == [
+        "await_working a",
+        "await_working b",
+        "await_progress(True) a",
+        "await_progress(True) b",
+        "producer",
+        "after_load a",
+        "after_load b",
+        "catch_up a",
+        "catch_up b",
+        "has_read_all a",
+        "consumer",
+        "final read",
+        "close a",
+        "close b",
+        "other clients",
+    ]
+
+
+def test_every_part_learns_that_the_cluster_does_not_serve(end_with: Callable[..., None]) -> None:
+    end_with(calls := [], serves=False)
+
+    assert calls[:3] == ["await_working a", "await_progress(False) a", "await_progress(False) b"]
+
+
+@pytest.mark.parametrize("phase", ["await_working", "after_load", "catch_up", "close"])
+def test_every_part_is_closed_after_an_error(end_with: Callable[..., None], phase: str) -> None:
+    calls: list[str] = []
+
+    with pytest.raises(ClusterBroken, match="a failed"):
+        end_with(calls, fails_in=phase)
+
+    assert calls[-3:] == ["close a", "close b", "other clients"]
+    assert phase == "close" or calls[-4] == f"{phase} a"
 
 
 @pytest.mark.parametrize("error", [OSError("no space left"), ValueError("a bug")])
@@ -455,13 +549,13 @@ class Producer:
 def test_a_healed_cluster_is_left_alone_until_it_serves_every_producer(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.run.scenario_run._POLL_S", 0.0)
+    monkeypatch.setattr("harness.run.client_parts._POLL_S", 0.0)
     served, waiting = Producer(count(10)), Producer(chain([10] * 5, repeat(11)))
     reader = Producer(repeat(0), role="reader")
     context = context_of(Cluster(), tmp_path, cast("Any", served), cast("Any", waiting))
     context.clients.append(cast("Any", reader))
 
-    assert _await_working(context)
+    assert Producers(context).await_working()
     assert waiting.looked == 6
     assert reader.looked == 0
 
@@ -469,13 +563,13 @@ def test_a_healed_cluster_is_left_alone_until_it_serves_every_producer(
 def test_the_wait_for_acknowledgements_has_a_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.run.scenario_run._POLL_S", 0.0)
-    monkeypatch.setattr("harness.run.scenario_run._WORKING_S", 0.05)
+    monkeypatch.setattr("harness.run.client_parts._POLL_S", 0.0)
+    monkeypatch.setattr("harness.run.client_parts._WORKING_S", 0.05)
     said: list[str] = []
     context = context_of(Cluster(), tmp_path, cast("Any", Producer(repeat(10))))
     context.progress = cast("Any", SimpleNamespace(say=said.append, counts=lambda _: None))
 
-    assert not _await_working(context)
+    assert not Producers(context).await_working()
     assert "acknowledgement for every producer after the last healing" in said[0]
 
 
@@ -508,7 +602,7 @@ def read(first: int, second: int) -> Mapping[str, int]:
 def test_consumers_are_stopped_when_they_are_near_the_ends_of_all_logs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.run.scenario_run._POLL_S", 0.0)
+    monkeypatch.setattr("harness.run.client_parts._POLL_S", 0.0)
     alone = Consumer(chain(repeat(read(900, 990), 4), repeat(read(960, 990))))
     # Of a group each member reads a part, and a rebalance hands parts on; a log of few records may
     # be nothing but markers.
@@ -519,7 +613,7 @@ def test_consumers_are_stopped_when_they_are_near_the_ends_of_all_logs(
     monkeypatch.setattr(Cluster, "log_ends", lambda *_: {0: 1000, 1: 1000, 2: 99})
     monkeypatch.setattr(RunContext, "report_counts", lambda _: None)
 
-    _await_read(context)
+    Consumers(context).catch_up()
 
     assert alone.looked > 4
     assert gone.looked == 0
@@ -528,12 +622,12 @@ def test_consumers_are_stopped_when_they_are_near_the_ends_of_all_logs(
 def test_short_logs_are_read_too_before_consumers_are_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.run.scenario_run._POLL_S", 0.0)
+    monkeypatch.setattr("harness.run.client_parts._POLL_S", 0.0)
     monkeypatch.setattr(Cluster, "log_ends", lambda *_: {0: 40, 1: 20})
     monkeypatch.setattr(RunContext, "report_counts", lambda _: None)
     behind = Consumer(chain(repeat({}, 3), repeat(read(39, 10), 3), repeat(read(39, 14))))
 
-    _await_read(context_of(Cluster(), tmp_path, cast("Any", behind)))
+    Consumers(context_of(Cluster(), tmp_path, cast("Any", behind))).catch_up()
 
     assert behind.looked == 7
 
@@ -551,11 +645,11 @@ def test_the_wait_for_unacknowledged_records_ends_when_no_log_grows(tmp_path, mo
 def test_the_wait_for_a_stalled_consumer_has_a_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("harness.run.scenario_run._READ_S", 0.05)
+    monkeypatch.setattr("harness.run.client_parts._READ_S", 0.05)
     monkeypatch.setattr(Cluster, "log_ends", lambda *_: {0: 1000})
     monkeypatch.setattr(RunContext, "report_counts", lambda _: None)
     stuck = Consumer(repeat({}))
 
-    _await_read(context_of(Cluster(), tmp_path, cast("Any", stuck)))
+    Consumers(context_of(Cluster(), tmp_path, cast("Any", stuck))).catch_up()
 
     assert stuck.looked

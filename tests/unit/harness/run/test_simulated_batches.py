@@ -140,7 +140,7 @@ def test_random_faults_know_the_commit_interval_too(monkeypatch, verdict):
         journal = FaultJournal(context.run_dir.path)
         injector = Injector(cluster=context.cluster, journal=journal, apps=apps, stop=apps[0].stop)
         pause(10)
-        context.await_load(math.inf)
+        context.parts.await_load(math.inf)
         fault = AppKill(before="Produce")
         header = Header(fault_id="1", fault=fault, target="", at_s=from_s, hold_s=2)
         injector.heal(injector.inject(header, [Program()]))

@@ -166,7 +166,7 @@ def test_only_search_and_nightly_give_their_runs_a_deadline(invoke, machine, nam
 def test_a_broker_that_exited_is_restarted_at_most_three_times(instant_time, stays_down, starts):
     cluster = FakeCluster(fails_to_heal=stays_down)
     cluster.processes[3] = None
-    exits = BrokerExits(cluster, restart=Restarter(cluster, print))
+    exits = BrokerExits(cluster, restart=Restarter(cluster, print).restart_broker)
 
     polls = []
     for _ in range(60):
@@ -180,7 +180,7 @@ def test_a_broker_that_exited_is_restarted_at_most_three_times(instant_time, sta
 def test_a_broker_that_hangs_in_its_shutdown_is_killed_first():
     cluster = FakeCluster()
 
-    assert Restarter(cluster, print)(2)
+    assert Restarter(cluster, print).restart_broker(2)
     assert (cluster.log, cluster.exits) == (["SIGKILL 2", "start 2"], {2: [137]})
 
 
