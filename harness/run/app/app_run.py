@@ -130,7 +130,7 @@ class AppRun(ScenarioRun):
         for ledger in app.ledgers:
             ledger.forget_arrived()
         kinds = {step.lane for step in steps if not step.case}
-        app.has_other_lanes = kinds not in ({"faults"}, {"operations"})
+        app.shared.has_other_tracks = kinds not in ({"faults"}, {"operations"})
         context.parts.add(_Processing(app.recovery))
         self._inject_faults(context, apps=app.stages, from_s=used_s)
 

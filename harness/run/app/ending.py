@@ -33,7 +33,7 @@ class Ending(RunPart):
         app = self.app
         # The nemesis has set it to end its threads.
         app.stop.clear()
-        app.has_other_lanes = False
+        app.shared.has_other_tracks = False
         now_ns = app.recovery.note_disturbance()
         app.recovery.catch_up(began_ns=now_ns, limit_s=app.catch_up.left_s())
         app.matching.end_load()

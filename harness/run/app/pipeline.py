@@ -10,20 +10,19 @@ from itertools import product
 from pathlib import Path
 
 from harness.app_records.finder import IdFinder
-from harness.app_records.render import Renderer
 from harness.cluster.protocol.admin import Admin
 from harness.core.app.formats import AppSetup
-from harness.core.app.model import DUMP, FEED, AppSpec, BadInput
+from harness.core.app.model import DUMP, FEED, AppSpec
 from harness.core.wait import StopOf
-from harness.journals.app import APP_EVENTS, AppEvent, AppPending, AppProgress, BadInputs
+from harness.journals.app import APP_EVENTS, AppEvent, AppPending, AppProgress
 from harness.run.app import preparation
-from harness.run.app.bad_inputs import send_bad_inputs, write_markers
 from harness.run.app.by_ids import ByIds
 from harness.run.app.by_queries import ByQueries
 from harness.run.app.catch_up import CatchUp
 from harness.run.app.commits import MAX_GROUPS
 from harness.run.app.expiry import InputExpiry
-from harness.run.app.input_gaps import make_gaps, permits_transactions
+from harness.run.app.input_gaps import permits_transactions
+from harness.run.app.inputs import Inputs
 from harness.run.app.ledger import Ledger
 from harness.run.app.matching import Matching
 from harness.run.app.named_topics import NamedTopics
@@ -33,7 +32,7 @@ from harness.run.app.partitioning import check_partitioner
 from harness.run.app.path_recovery import PathRecovery
 from harness.run.app.progress import ProgressLedger
 from harness.run.app.results import ResultWatch
-from harness.run.app.session import AppSession
+from harness.run.app.session import AppSession, Shared
 from harness.run.app.surroundings import Surroundings
 from harness.run.app.throttle import Throttle
 from harness.run.context import RunContext
@@ -50,13 +49,13 @@ class Pipeline:
 
     Attributes:
         ledger: follows the run's inputs to the last outputs.
-        has_other_lanes: operations or dense faults run beside a recovery, so it cannot be judged.
+        shared: what its stages get from it.
     """
 
     def __init__(
         self, spec: AppSpec, setup: AppSetup, context: RunContext, duration_s: float, lane: int = 0
     ) -> None:
-        self.spec, self._context, self.has_other_lanes = spec, context, False
+        self.spec, self._context = spec, context
         self.stop: threading.Event = StopOf(context.stop)
         folder, access = context.run_dir.path / "app", context.cluster.access
         (folder / "state").mkdir(parents=True)
@@ -65,7 +64,7 @@ class Pipeline:
         self._journal, admin = APP_EVENTS.open(context.run_dir.path), Admin(access)
         self.ledger = ProgressLedger(spec) if spec.queries else Ledger(spec)
         self.other_topics = OtherTopics(spec, context, admin)
-        self.can_transact = permits_transactions(admin, access, context.cluster.spec)
+        can_transact = permits_transactions(admin, access, context.cluster.spec)
         self.stages: list[AppSession] = []
         self.watchers: list[Watcher] = []
         context.parts.add(Closing(self._close))
@@ -84,18 +83,34 @@ class Pipeline:
             settings={"variables": around.variables},
             record=self.record,
         )
+        self.inputs = Inputs(
+            spec=spec,
+            stop=self.stop,
+            context=context,
+            ledger=self.ledger,
+            throttle=self.throttle,
+            clients=self.clients,
+            record=self.record,
+        )
+        shared = self.shared = Shared(
+            inputs=self.inputs,
+            around=around,
+            hangs=self.recovery.hangs,
+            can_transact=can_transact,
+            record=self.record,
+        )
         # The requests of --app-setup are not those of a program.
         for program in spec.programs:
-            stage = AppSession(program, self, context, _OVERRUN * duration_s + _OVERRUN_S)
+            stage = AppSession(program, shared, context, _OVERRUN * duration_s + _OVERRUN_S)
             self.stages.append(stage)
             self.recovery.stages.append(stage.recovery)
         self.clients.settings |= around.feed_settings(setup.feed_url) if setup.feed_url else {}
         if spec.guarantee == "at-most-once" and not spec.may_lose:
             self.ledger.is_owed = self._is_owed
         self.catch_up = CatchUp(spec, self.ledger, self.throttle, context)
-        self.matching = self._choose_matching()
+        self.matching = shared.matching = self._choose_matching()
         self.clients.prepared = self.matching.prepared
-        self.expiry = InputExpiry(
+        shared.expiry = InputExpiry(
             spec, context, self.stages[0].commits, self.record, self.matching.save_input
         )
         self.watchers += [
@@ -110,7 +125,7 @@ class Pipeline:
     def _choose_matching(self) -> Matching:
         if not isinstance(self.ledger, ProgressLedger):
             return ByIds(
-                app=self,
+                app=self.inputs,
                 ledger=self.ledger,
                 recovery=self.recovery,
                 catch_up=self.catch_up,
@@ -120,7 +135,7 @@ class Pipeline:
                 check_placement=self._check_placement,
             )
         results = ResultWatch(
-            app=self,
+            app=self.inputs,
             context=self._context,
             formats=self.clients.formats,
             ledger=self.ledger,
@@ -159,37 +174,6 @@ class Pipeline:
         with ExitStack() as stack:
             for stage in self.stages:
                 stack.callback(stage.instances.close)
-
-    # -- the inputs, for faults and cases ----------------------------------------------------------
-
-    def send_bad_inputs(self, kind: BadInput) -> int:
-        context = self._context
-        render = Renderer(self.clients.formats, self.spec.input, context.run_id)
-        written = tuple(send_bad_inputs(kind, self.spec, context.cluster.access, render))
-        self.record(BadInputs(time_ns=time.monotonic_ns(), kind=kind, partitions=written))
-        return len(written)
-
-    def write_markers(self) -> int:
-        # The verifier must expect gaps in the offsets even if the markers come late.
-        self.record(BadInputs(time_ns=time.monotonic_ns(), kind="marker", partitions=()))
-        return write_markers(self.spec, self._context.cluster.access)
-
-    def send_transactions(self) -> dict[str, bool]:
-        self.record(BadInputs(time_ns=time.monotonic_ns(), kind="marker", partitions=()))
-        spec, context, formats = self.spec, self._context, self.clients.formats
-        renderers = {topic: Renderer(formats, topic, context.run_id) for topic in spec.inputs}
-        access, transact = context.cluster.access, self.throttle.transact
-        return make_gaps(renderers, spec.partitions, access, transact, self.stop)
-
-    def pause_inputs(self, *, is_paused: bool) -> None:
-        self.throttle.pause(is_paused=is_paused)
-
-    def acknowledged_inputs(self) -> int:
-        self.ledger.refresh()
-        return self.ledger.acknowledged
-
-    def await_dump(self) -> bool:
-        return self.clients.await_dump(self.stop)
 
     # -- between its parts -------------------------------------------------------------------------
 

@@ -2,8 +2,8 @@
 
 import time
 from collections import Counter
-from dataclasses import replace
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 
 from harness.cluster.kafka_cluster import KafkaCluster
 from harness.cluster.protocol.admin import Admin
@@ -13,7 +13,7 @@ from harness.core.app.model import AppSpec, BadInput, Expiry
 from harness.core.app.traffic import Membership, Traffic
 from harness.core.cluster import Cluster
 from harness.core.wait import pause
-from harness.journals.app import OF_STAGE, AppCommits, AppEvent
+from harness.journals.app import OF_STAGE, AppCommits, AppEvent, AppHang
 from harness.run.app.command_runtime import CommandRuntime
 from harness.run.app.commits import CommitWatch
 from harness.run.app.connections import ConnectionWatch
@@ -21,15 +21,15 @@ from harness.run.app.evictions import Evictions
 from harness.run.app.first_reads import FirstReads
 from harness.run.app.groups import Groups
 from harness.run.app.guarding import name_of
+from harness.run.app.inputs import Inputs
 from harness.run.app.instances import InstanceSet
+from harness.run.app.matching import Matching
 from harness.run.app.members import SILENT_S, MemberWatch
 from harness.run.app.recovery import Recovery
+from harness.run.app.surroundings import Surroundings
 from harness.run.app.traffic import TrafficWatch
 from harness.run.context import RunContext
 from harness.run.watcher import Watcher
-
-if TYPE_CHECKING:
-    from harness.run.app.pipeline import Pipeline
 
 _REBALANCE_S, _LONGEST_JOIN_S = 3.0, 30.0
 """The other members learn of a new one within the default heartbeat interval."""
@@ -37,8 +37,27 @@ _OBSERVED_NS = 1_000_000_000
 """The run may see a record of another stage this long after it was written."""
 
 
+@dataclass(slots=True, kw_only=True)
+class Shared:
+    """What all stages of a path have in common.
+
+    Attributes:
+        has_other_tracks: operations or dense faults run beside a recovery, so it cannot be judged.
+        matching, expiry: set once the stages exist, because they follow the stages' commits.
+    """
+
+    inputs: Inputs
+    around: Surroundings
+    hangs: list[AppHang]
+    can_transact: bool
+    record: Callable[[AppEvent], None]
+    has_other_tracks: bool = False
+    matching: Matching = field(init=False)
+    expiry: Expiry = field(init=False)
+
+
 class AppSession:
-    """Implements `harness.core.app.model.Application` for one stage of a `path`.
+    """Implements `harness.core.app.model.Application` for one stage of a path.
 
     Its requests are watched for at most `limit_s`.
 
@@ -48,28 +67,27 @@ class AppSession:
         logged_framework: the framework that the start of its log shows.
     """
 
-    def __init__(
-        self, spec: AppSpec, path: "Pipeline", context: RunContext, limit_s: float
-    ) -> None:
-        self.spec, self.path, self._context = spec, path, context
-        self.stop, self.can_transact, self.tally = path.stop, path.can_transact, Counter[str]()
+    def __init__(self, spec: AppSpec, shared: Shared, context: RunContext, limit_s: float) -> None:
+        self.spec, self._shared, self._context = spec, shared, context
+        inputs = self._inputs = shared.inputs
+        self.stop, self.can_transact, self.tally = inputs.stop, shared.can_transact, Counter[str]()
         self.startup_s, self.logged_framework = 0.0, ""
         self.regular_apis: tuple[str, ...] = ()
         self.measured_commit_s: float | None = None
-        self.endpoint = path.around.endpoint if spec.endpoint else None
-        self.ledger = type(path.ledger)(spec, path.spec) if spec.name else path.ledger
+        self.endpoint = shared.around.endpoint if spec.endpoint else None
+        self.ledger = type(inputs.ledger)(spec, inputs.spec) if spec.name else inputs.ledger
         self.entrance, access = context.cluster.entrance, context.cluster.access
         if spec.name:
             self.entrance = context.cluster.add_entrance() if spec.command else None
         cluster, admin = self._view, Admin(access)
-        runtime = self.runtime = path.around.runtime_of(spec, cluster.bootstrap)
+        runtime = self.runtime = shared.around.runtime_of(spec, cluster.bootstrap)
         self.watch = TrafficWatch(cluster, admin, runtime.addresses(), limit_s, context.run_id)
         self.routes = self.watch.routes
         self.commits = CommitWatch(access, admin, spec, self.record, self._may_be_own)
         self.instances = InstanceSet(runtime, self.record, self.say)
         self.connections = None
         if isinstance(runtime, CommandRuntime) and (entrance := self.entrance):
-            if rules := path.around.rules_of(spec):
+            if rules := shared.around.rules_of(spec):
                 # Through the entrance of another stage, it would escape its own faults.
                 rules.brokers_of[name_of(spec)] = lambda: entrance.listeners().values()
             self.connections = ConnectionWatch(name_of(spec), rules, runtime.cpu_s, entrance)
@@ -86,14 +104,14 @@ class AppSession:
             app=self,
             instances=self.instances,
             ledger=self.ledger,
-            throttle=path.throttle,
+            throttle=inputs.throttle,
             rhythm=self.commits.rhythm,
             members=self.members,
-            clients=path.clients,
+            clients=inputs.clients,
             can_judge=self._can_judge,
             record=self.record,
             say=self.say,
-            hangs=path.recovery.hangs,
+            hangs=shared.hangs,
         )
         self.watchers = [
             self.instances.watcher,
@@ -112,7 +130,7 @@ class AppSession:
             if isinstance(event, AppCommits):
                 event = replace(event, topic=event.topic or self.spec.input)
             self.ledger.note(event)
-        self.path.record(event)
+        self._shared.record(event)
 
     def follow_reads(self) -> None:
         self.reads = FirstReads(self.spec, self.watch)
@@ -141,7 +159,7 @@ class AppSession:
 
     @property
     def expiry(self) -> Expiry:
-        return self.path.expiry
+        return self._shared.expiry
 
     def view_of(self, cluster: Cluster) -> Cluster:
         return self._view if self.spec.name else cluster
@@ -162,34 +180,34 @@ class AppSession:
         return self.evictions.remove_seen(self.traffic(), per_group)
 
     def send_bad_inputs(self, kind: BadInput) -> int:
-        return self.path.send_bad_inputs(kind)
+        return self._inputs.send_bad_inputs(kind)
 
     def write_markers(self) -> int:
-        return self.path.write_markers()
+        return self._inputs.write_markers()
 
     def send_transactions(self) -> dict[str, bool]:
-        return self.path.send_transactions()
+        return self._inputs.send_transactions()
 
     def pause_inputs(self, *, is_paused: bool) -> None:
-        self.path.pause_inputs(is_paused=is_paused)
+        self._inputs.pause_inputs(is_paused=is_paused)
 
     def hold_inputs(self) -> None:
-        self.path.matching.hold_inputs()
+        self._shared.matching.hold_inputs()
 
     def keep_pace(self, *, is_on: bool) -> None:
-        self.path.throttle.keep_pace(is_on=is_on)
+        self._inputs.throttle.keep_pace(is_on=is_on)
 
     def acknowledged_inputs(self) -> int:
-        return self.path.acknowledged_inputs()
+        return self._inputs.acknowledged_inputs()
 
     def dependencies(self) -> list[str]:
-        return self.path.around.used_services(self.spec)
+        return self._shared.around.used_services(self.spec)
 
     def dependency(self, service: str) -> Dependency:
-        return self.path.around.dependency(self.spec, service)
+        return self._shared.around.dependency(self.spec, service)
 
     def await_dump(self) -> bool:
-        return self.path.await_dump()
+        return self._inputs.await_dump()
 
     def processed_since(self, time_ns: int) -> list[bool]:
         if not self.spec.upstream:
@@ -226,7 +244,7 @@ class AppSession:
     def _can_judge(self, acknowledged_ns: int) -> bool:
         """Return whether only the program can be the reason why nothing has come out for long."""
         context, began_s = self._context, time.monotonic() - self.spec.stuck_after_s
-        clients = self.path.clients
+        clients = self._inputs.clients
         # A program that hangs acknowledges no request of an HTTP feed.
         is_called = "urls" in clients.settings and not self.spec.upstream
         is_fed = is_called or self.ledger.await_acknowledged() > acknowledged_ns
@@ -236,4 +254,4 @@ class AppSession:
         )
         is_read &= self.commits.is_current() or not self.commits.rhythm.interval_s
         is_healthy = context.cluster.has_full_isr(context.topics) and not context.note_failures()
-        return is_fed and is_read and is_healthy and not self.path.has_other_lanes
+        return is_fed and is_read and is_healthy and not self._shared.has_other_tracks

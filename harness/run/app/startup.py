@@ -105,7 +105,7 @@ class Startup:
             )
         if path.matching.waits_for_reads:
             self.start_producers()
-            path.pause_inputs(is_paused=False)
+            path.inputs.pause_inputs(is_paused=False)
         # With queries, the stage before it may write nothing until a window closes.
         self.await_first_output(
             path.stages,
