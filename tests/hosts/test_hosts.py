@@ -20,7 +20,7 @@ from harness.host.cache import cache_folder
 from harness.processes import connect_filter
 from harness.provision.images import agent_image
 from tests.hosts.environments import CHECKOUT, HERE
-from tests.suites.test_applications import BILLING, CLI, EXAMPLES, TOPICS, verdict_of
+from tests.suites.commands import BILLING, CLI, EXAMPLES, TOPICS, verdict_of
 from tests.suites.test_other_engines import HELD_REQUESTS, assert_invariants_checked
 from tests.suites.verdicts import kinds_ruled
 

@@ -10,6 +10,7 @@ import pytest
 
 from harness.core.version import DEFAULT_KAFKA
 from harness.provision.images import broker_image, ensure_broker_image
+from tests.suites.commands import require_maven
 
 HERE = Path(__file__).resolve().parent
 FOREIGN_IMAGE = "kafka-chaos/plain-broker:suite"
@@ -40,6 +41,11 @@ def one_cluster_at_a_time(_warm_runs):
     """Remove the cluster that `run_scenario` has kept before the next file starts its own."""
     yield
     _warm_runs.close(print)
+
+
+@pytest.fixture(scope="module")
+def maven() -> None:
+    require_maven()
 
 
 @pytest.fixture(scope="module")

@@ -13,8 +13,8 @@ from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from kafka_chaos.scenarios.checklist import case_steps
 from tests.bench.checklist import PROGRAMS
+from tests.suites.commands import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.console import console_of
-from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

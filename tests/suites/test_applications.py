@@ -2,7 +2,6 @@
 
 import os
 import shlex
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -16,12 +15,10 @@ from faults.support.broker_errors import broker_errors
 from harness.core.proxy_rule import GatewayRule
 from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
-from harness.journals.run_dir import RunDir
-from harness.journals.verdict import read_verdict
 from harness.processes.supervisor import descendants
-from harness.provision import apt
 from kafka_chaos import TopicSpec
 from tests.bench.checklist import PROGRAMS
+from tests.suites.commands import BILLING, CLI, EXAMPLES, TOPICS, execute, require, verdict_of
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.verdicts import kinds_ruled
@@ -30,44 +27,10 @@ from verifiers.self_test.runner import self_test
 
 pytestmark = pytest.mark.docker
 
-EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
-CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
-BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
 SINK = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "sqlite_sink.py")])
 ZOMBIE = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "zombie.py")])
-TOPICS = ("--app-input", "orders", "--app-output", "invoices")
 SHORT = ("--faults", "app_kill", "--duration", "12s", "--app-stuck-after", "20s", "--seed", "1")
 SEEDS = ("1", "2", "3")
-
-
-def execute(*words, **variables):
-    environment = {**os.environ, "CI": "1", **variables}
-    return subprocess.run(
-        words, capture_output=True, text=True, timeout=1800, check=False, env=environment
-    )
-
-
-def verdict_of(done, store, *forbidden, possible=()):
-    """Return a run's verdict, which must forbid these anomalies and at most the `possible` ones."""
-    assert (store / "latest" / "verdict.json").is_file(), done.stderr
-    report = read_verdict(RunDir((store / "latest").resolve()))
-    found = {name for name, _ in kinds_ruled(report, "forbidden")}
-    assert found - set(possible) == set(forbidden), report.reasons
-    assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
-    assert done.returncode == report.verdict.exit_code
-    return report
-
-
-def require(program, package):
-    if shutil.which(program) is None:
-        apt.update_lists(say=print)
-        apt.install([package], say=print)
-
-
-@pytest.fixture(scope="module")
-def maven():
-    require("mvn", "maven")
-    require("javac", "default-jdk-headless")
 
 
 @pytest.mark.nightly

@@ -7,8 +7,8 @@ import pytest
 from harness.core.version import DEFAULT_KAFKA
 from harness.journals.coverage import COVERED_BUILDS
 from harness.provision.jacoco import covered_methods
+from tests.suites.commands import CLI, execute, verdict_of
 from tests.suites.console import console_of
-from tests.suites.test_applications import CLI, execute, verdict_of
 from tests.suites.test_kafka_patch import announcing_patch
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

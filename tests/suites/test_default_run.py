@@ -4,9 +4,9 @@ import pytest
 
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.suites.commands import CLI, execute
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
-from tests.suites.test_applications import CLI, execute
 from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 
 pytestmark = pytest.mark.docker

@@ -15,7 +15,7 @@ import pytest
 
 from harness.core.wait import occurs, pause
 from tests.drawn_programs import draw
-from tests.suites.test_applications import CLI
+from tests.suites.commands import CLI
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -29,7 +29,7 @@ from harness.core.version import DEFAULT_KAFKA
 from harness.core.wait import pause, wait_until
 from harness.provision.client_packages import ensure_client
 from kafka_chaos import launch
-from tests.suites.test_applications import EXAMPLES, require
+from tests.suites.commands import EXAMPLES, require
 from workloads.clients import foreign_client
 from workloads.clients.client_config import consumer_config, producer_config
 from workloads.clients.group_config import member_config, short_sessions

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.suites.test_applications import require
+from tests.suites.commands import require
 
 SOURCES = Path(__file__).parents[2] / "compose/agent/gcstorm"
 MAIN = """

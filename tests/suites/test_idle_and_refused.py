@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.suites.test_applications import CLI, execute, verdict_of
+from tests.suites.commands import CLI, execute, verdict_of
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

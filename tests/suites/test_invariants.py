@@ -6,7 +6,7 @@ import pytest
 
 from tests.bench._seeded_bugs import SEEDED
 from tests.patches import build
-from tests.suites.test_applications import CLI, execute
+from tests.suites.commands import CLI, execute
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

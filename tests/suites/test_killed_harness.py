@@ -14,8 +14,8 @@ from harness.cluster.container_agent import ContainerAgent
 from harness.cluster.docker.cleanup import AGENT_LABEL
 from harness.core.verdict import Verdict
 from harness.core.wait import occurs, pause, wait_until
+from tests.suites.commands import BILLING, CLI, TOPICS, execute
 from tests.suites.leftovers import labels_of, left_behind
-from tests.suites.test_applications import BILLING, CLI, TOPICS, execute
 from tests.suites.witnesses import java_states
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

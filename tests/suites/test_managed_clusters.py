@@ -17,8 +17,8 @@ from harness.core.wait import wait_until
 from harness.run.guard.addresses import addresses_in
 from harness.run.guard.kafka_probe import Server, identify
 from harness.security.access import Access
+from tests.suites.commands import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.managed_clusters import oauth_cluster, secured_cluster
-from tests.suites.test_applications import BILLING, CLI, TOPICS, execute, verdict_of
 
 pytestmark = pytest.mark.docker
 

@@ -6,9 +6,9 @@ from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from tests.mirror_files import PLANTED, connect_json, properties, strimzi
+from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
-from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
 from tests.tiers import in_gate
 from verifiers.self_test.injection import INJECTIONS
 from verifiers.self_test.runner import self_test

@@ -19,7 +19,7 @@ from harness.parsers.mirror.replacements import run_properties
 from harness.parsers.mirror.selection import left_out
 from harness.provision.mirror_maker import mirror_command
 from tests.mirror_files import PLANTED, properties
-from tests.suites.test_applications import require
+from tests.suites.commands import require
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

@@ -18,9 +18,9 @@ from harness.provision.images import agent_image
 from harness.provision.routes import free_ports
 from kafka_chaos import launch
 from tests.hosts.environments import OWN_CLOCK
+from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
-from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
 from verifiers.facts.invariants.findings import Invariant
 from verifiers.self_test.runner import self_test

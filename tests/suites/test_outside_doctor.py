@@ -16,8 +16,8 @@ from confluent_kafka.admin import (
 )
 
 from harness.core.wait import wait_until
+from tests.suites.commands import BILLING, TOPICS, execute, verdict_of
 from tests.suites.managed_clusters import PREFIX, USER, secured_cluster
-from tests.suites.test_applications import BILLING, TOPICS, execute, verdict_of
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

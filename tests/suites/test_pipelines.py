@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.example_overrides import example_image
 from tests.suites.leftovers import left_behind
-from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
 from tests.tiers import in_gate
 from verifiers.verdict.app_cases import ruled
 

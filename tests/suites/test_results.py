@@ -9,10 +9,10 @@ import pytest
 from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.example_overrides import write_override
 from tests.suites.leftovers import left_behind
-from tests.suites.test_applications import CLI, EXAMPLES, execute, maven, verdict_of  # noqa: F401
 from tests.suites.test_services import states
 from tests.suites.verdicts import kinds_ruled
 from verifiers.self_test.runner import self_test

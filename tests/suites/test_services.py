@@ -23,10 +23,10 @@ from harness.core.wait import wait_until
 from harness.provision.images import ensure_agent_image
 from harness.provision.routes import free_ports
 from harness.run.app.preparation import register_schemas
+from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.example_overrides import example_image, write_override
 from tests.suites.leftovers import labels_of, left_behind
-from tests.suites.test_applications import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.verdicts import kinds_ruled
 
 pytestmark = pytest.mark.docker

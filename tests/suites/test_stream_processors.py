@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from harness.provision.routes import free_ports, is_in_use
+from tests.suites.commands import CLI, execute, verdict_of
 from tests.suites.console import console_of
-from tests.suites.test_applications import CLI, execute, verdict_of
 from tests.suites.test_services import states
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]

@@ -7,7 +7,7 @@ import pytest
 
 from harness.core.wait import wait_until
 from harness.journals.clients import STUCK_CLIENTS
-from tests.suites.test_applications import CLI
+from tests.suites.commands import CLI
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 

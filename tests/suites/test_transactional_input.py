@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.suites.test_applications import CLI, TOPICS, execute, maven, verdict_of  # noqa: F401
+from tests.suites.commands import CLI, TOPICS, execute, verdict_of
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly, pytest.mark.usefixtures("maven")]
 

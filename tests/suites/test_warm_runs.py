@@ -17,8 +17,8 @@ from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
+from tests.suites.commands import BILLING, CLI, EXAMPLES, TOPICS
 from tests.suites.leftovers import labels_of, left_behind
-from tests.suites.test_applications import BILLING, CLI, EXAMPLES, TOPICS
 
 pytestmark = pytest.mark.docker
 

@@ -1,0 +1,48 @@
+"""Runs the command line and the examples as a user would, and installs the tools that they need."""
+
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from harness.core.verdict import Verdict
+from harness.journals.run_dir import RunDir
+from harness.journals.verdict import read_verdict
+from harness.provision import apt
+from tests.suites.verdicts import kinds_ruled
+
+EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
+BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
+TOPICS = ("--app-input", "orders", "--app-output", "invoices")
+
+
+def execute(*words, **variables):
+    environment = {**os.environ, "CI": "1", **variables}
+    return subprocess.run(
+        words, capture_output=True, text=True, timeout=1800, check=False, env=environment
+    )
+
+
+def verdict_of(done, store, *forbidden, possible=()):
+    """Return a run's verdict, which must forbid these anomalies and at most the `possible` ones."""
+    assert (store / "latest" / "verdict.json").is_file(), done.stderr
+    report = read_verdict(RunDir((store / "latest").resolve()))
+    found = {name for name, _ in kinds_ruled(report, "forbidden")}
+    assert found - set(possible) == set(forbidden), report.reasons
+    assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
+    assert done.returncode == report.verdict.exit_code
+    return report
+
+
+def require(program, package):
+    if shutil.which(program) is None:
+        apt.update_lists(say=print)
+        apt.install([package], say=print)
+
+
+def require_maven():
+    require("mvn", "maven")
+    require("javac", "default-jdk-headless")
