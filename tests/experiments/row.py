@@ -29,6 +29,16 @@ def valid(outcome: Outcome) -> None:
     assert outcome.report.verdict is Verdict.VALID, outcome.report.reasons
 
 
+def is_invalid(outcome: Outcome) -> None:
+    """Expect INVALID, for any anomaly."""
+    assert outcome.report.verdict is Verdict.INVALID, outcome.report.reasons
+
+
+def is_unknown(outcome: Outcome) -> None:
+    """Expect UNKNOWN, for any reason."""
+    assert outcome.report.verdict is Verdict.UNKNOWN, outcome.report.reasons
+
+
 def invalid(*forbidden: str, possible: Collection[str] = ()) -> Check:
     """Expect INVALID for these anomalies, and for no others but the `possible` ones."""
 
