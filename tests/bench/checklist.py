@@ -56,13 +56,6 @@ _ORDERS_OF_CUSTOMERS = (
 )
 
 
-def _build(main_class):
-    is_compiled = (_TARGET / "classes" / f"{main_class}.class").is_file()
-    if not (is_compiled and (_TARGET / "dependency").is_dir()):
-        build = ["mvn", "-q", "compile", "dependency:copy-dependencies"]
-        subprocess.run(build, cwd=_TARGET.parent, check=True)
-
-
 @dataclass(frozen=True)
 class Program:
     """`case` must fail for the wrong variant. It is requested if it is no default case.
@@ -77,10 +70,21 @@ class Program:
     inputs: str = "orders"
     outputs: tuple[str, ...] = ()
 
+    @property
+    def needs_maven(self):
+        return self.library in _MAIN_CLASSES
+
+    def build(self):
+        """Compile the program, if it is in Java and has not been compiled."""
+        if not self.needs_maven:
+            return
+        is_compiled = (_TARGET / "classes" / f"{_MAIN_CLASSES[self.library]}.class").is_file()
+        if not (is_compiled and (_TARGET / "dependency").is_dir()):
+            build = ["mvn", "-q", "compile", "dependency:copy-dependencies"]
+            subprocess.run(build, cwd=_TARGET.parent, check=True)
+
     def arguments(self, variant, *, is_alone=False):
         """Return the arguments of `kafka-chaos run`."""
-        if self.library in _MAIN_CLASSES:
-            _build(_MAIN_CLASSES[self.library])
         cases = ["--app-cases", self.case if is_alone else f"default,{self.case}"]
         is_sink = self.library == "kafka-python"
         return [
@@ -234,6 +238,8 @@ def main(arguments):
     options = parser.parse_args(arguments)
     if unknown := set(options.names) - set(PROGRAMS):
         parser.error(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(PROGRAMS)}")
+    for name in options.names or PROGRAMS:
+        PROGRAMS[name].build()
     if options.lanes:
         names = options.names or PROGRAMS
         return _compare_lanes(names, options.store, options.lanes, is_alone=options.alone)

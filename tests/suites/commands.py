@@ -14,6 +14,7 @@ from harness.provision import apt
 from tests.suites.verdicts import kinds_ruled
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
+PROGRAMS = Path(__file__).with_name("programs")
 CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
 BILLING = shlex.join([sys.executable, str(EXAMPLES / "billing" / "billing.py")])
 TOPICS = ("--app-input", "orders", "--app-output", "invoices")
@@ -35,6 +36,11 @@ def verdict_of(done, store, *forbidden, possible=()):
     assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
     assert done.returncode == report.verdict.exit_code
     return report
+
+
+def states(report):
+    """Return the state of each case of the checklist, by name."""
+    return {case["name"]: case["state"] for case in report.app["cases"]}
 
 
 def require(program, package):

@@ -1,4 +1,4 @@
-"""The checklist on secured clusters, and on clusters that the run did not create."""
+"""The checklist on secured clusters that the run did not create."""
 
 import shlex
 import signal
@@ -20,7 +20,7 @@ from harness.security.access import Access
 from tests.suites.commands import BILLING, CLI, TOPICS, execute, verdict_of
 from tests.suites.managed_clusters import oauth_cluster, secured_cluster
 
-pytestmark = pytest.mark.docker
+pytestmark = [pytest.mark.docker, pytest.mark.program]
 
 PRICING = shlex.join([sys.executable, str(Path(__file__).with_name("programs") / "pricing.py")])
 FAILOVERS = ["leader-deposed", "group-coordinator-killed", "rolling-restart", "burst"]
@@ -59,13 +59,13 @@ def run_on(cluster, store, program, *flags):
     return done
 
 
-def assert_whole_checklist(done, store, has_bug, imitated):
+def assert_whole_checklist(done, store, has_bug):
     report = verdict_of(done, store, *["app-missing"] * has_bug)
     states = {case["name"]: case["state"] for case in report.app["cases"]}
     assert set(states.values()) <= {"passed", "not applicable", *["failed"] * has_bug}, states
     assert states["kill-before-produce"] == ("failed" if has_bug else "passed")
-    assert [case["name"] for case in report.app["cases"] if "imitation" in case] == imitated
-    assert ("The cluster was not judged" in done.stderr) == bool(imitated)
+    assert [case["name"] for case in report.app["cases"] if "imitation" in case] == FAILOVERS
+    assert "The cluster was not judged" in done.stderr
 
 
 def assert_both_variants(cluster, folder):
@@ -80,20 +80,8 @@ def assert_both_variants(cluster, folder):
         results = list(executor.map(run, (False, True)))
 
     for has_bug, done in zip((False, True), results, strict=True):
-        assert_whole_checklist(done, folder / str(has_bug), has_bug, FAILOVERS)
+        assert_whole_checklist(done, folder / str(has_bug), has_bug)
     assert cluster.snapshot() == before
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize("has_bug", [True, False], ids=["auto_commit", "correct"])
-def test_the_whole_checklist_runs_with_tls(tmp_path, has_bug):
-    program = BILLING + " --auto-commit" * has_bug
-
-    done = execute(
-        *CLI, "run", "--security", "sasl_ssl", "--app", program, *TOPICS, "--store", tmp_path
-    )
-
-    assert_whole_checklist(done, tmp_path, has_bug, imitated=[])
 
 
 class TestOneBrokerWithOAuth:
