@@ -204,11 +204,11 @@ def fault_traits(fault: Fault) -> FaultTraits:
     return traits
 
 
-Lane = Literal["faults", "dense", "operations", "once", "delays"]
-"""The steps of one lane follow each other. Those of different lanes overlap."""
+Track = Literal["faults", "dense", "operations", "once", "delays"]
+"""A sequence of faults in a plan. Its steps follow each other, and overlap other tracks."""
 
 
-def lane_of(fault: Fault) -> Lane:
+def track_of(fault: Fault) -> Track:
     traits = fault_traits(fault)
     if not traits.is_operation:
         return "delays" if traits.delays_threads else "faults"

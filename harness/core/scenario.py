@@ -13,7 +13,7 @@ from harness.core.contract import Contract, ContractSource
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
 from harness.core.event import Event
-from harness.core.fault import Fault, Lane, Target, brief, describe, fault_traits, lane_of, phrase
+from harness.core.fault import Fault, Target, Track, brief, describe, fault_traits, phrase, track_of
 from harness.core.settings.declaration import setting
 from harness.core.support.input_limits import DAY_S, MAX_RUN_S
 from harness.core.support.registry import Registry
@@ -77,8 +77,8 @@ class Step:
             check_dense(self.fault)
 
     @property
-    def lane(self) -> Lane:
-        return "dense" if self.dense else lane_of(self.fault)
+    def track(self) -> Track:
+        return "dense" if self.dense else track_of(self.fault)
 
     def words(self) -> tuple[str, str, str, str]:
         """Return the time, fault, target and duration for display."""

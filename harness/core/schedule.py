@@ -10,13 +10,13 @@ from typing import Any
 from harness.core.errors import UsageError
 from harness.core.fault import (
     Fault,
-    Lane,
     Target,
+    Track,
     describe,
     fault_traits,
-    lane_of,
     phrase,
     target_traits,
+    track_of,
 )
 from harness.core.fault_hooks import fault_hooks
 from harness.core.pattern import FAR_ENOUGH, Alone, Deck, Pattern, fitting, lot
@@ -111,7 +111,7 @@ class Mix:
 
     Operations are planned independently of the other faults, so the two overlap. They form no
     patterns. Those with the trait `once_per_run` share the run, in order of their names. So do,
-    in another lane, the faults with the trait `delays_threads`.
+    in another track, the faults with the trait `delays_threads`.
 
     Attributes:
         targets: sampled for each fault, among those that fit it.
@@ -186,7 +186,7 @@ class Mix:
             if not fitting(fault, self.targets):
                 name = type(fault).__name__
                 raise UsageError(f"No target of this mix fits {name}.")
-        if not self._pairs() and (self._lane("faults") or Alone() not in self.patterns):
+        if not self._pairs() and (self._track("faults") or Alone() not in self.patterns):
             names = ", ".join(describe(pattern)["name"] for pattern in self.patterns) or "none"
             elections = "" if self.unclean_election else ", with unclean election off"
             raise UsageError(
@@ -216,14 +216,14 @@ class Mix:
         ]
         if pairs := self._pairs():
             steps += self._spread(str(seed), pairs, duration_s, self.calm_share)
-        if operations := self._lane("operations"):
+        if operations := self._track("operations"):
             alone: list[tuple[Pattern, Fault]] = [(Alone(), each) for each in operations]
             is_excusing = any(fault_traits(each).moves_coordinators for each in operations)
             calm = self.calm_share if is_excusing else 0.0
             gap_s = max(self.gap_s, *(fault_hooks(each).min_gap_s for each in operations))
             spaced = replace(self, gap_s=gap_s)
             steps += spaced._spread(f"{seed}/operations", alone, duration_s, calm)
-        if self._lane("faults") == self.faults and not self.dense_faults:
+        if self._track("faults") == self.faults and not self.dense_faults:
             return tuple(steps)
         steps += self._dense_steps(seed, duration_s)
         return tuple(sorted(steps, key=lambda step: step.at_s))
@@ -241,11 +241,11 @@ class Mix:
             (step,) = Alone().steps(fault, replace(deck, stream=f"{seed}/dense/{number}"))
             yield replace(step, at_s=number * _DENSE_PERIOD_S, dense=True)
 
-    def _lane(self, lane: str) -> tuple[Fault, ...]:
-        return tuple(fault for fault in self.faults if lane_of(fault) == lane)
+    def _track(self, track: str) -> tuple[Fault, ...]:
+        return tuple(fault for fault in self.faults if track_of(fault) == track)
 
-    def _single_steps(self, lane: Lane, seed: int, duration_s: float) -> Iterator[Step]:
-        operations = sorted(self._lane(lane), key=lambda each: str(describe(each)["name"]))
+    def _single_steps(self, track: Track, seed: int, duration_s: float) -> Iterator[Step]:
+        operations = sorted(self._track(track), key=lambda each: str(describe(each)["name"]))
         for number, operation in enumerate(operations):
             share_s = math.floor(duration_s / len(operations) * 10) / 10
             if share_s <= self.gap_s:
@@ -345,7 +345,7 @@ class Mix:
             usable_limits_s = tuple(s for s in distinct_s for _ in range(round(distinct_s[-1] / s)))
         return Deck(
             stream="",
-            faults=self._lane("faults"),
+            faults=self._track("faults"),
             targets=self.targets,
             limits_s=usable_limits_s,
             waits_s=clients,
@@ -420,9 +420,9 @@ def longest_outage_s(steps: Sequence[Step]) -> float:
     are not included.
     """
     outages: list[list[Step]] = []
-    for lane in ("faults", "operations"):
+    for track in ("faults", "operations"):
         current: list[Step] = []
-        for step in (step for step in steps if step.lane == lane):
+        for step in (step for step in steps if step.track == track):
             if not current or not (step.after or step.at_s < _length_s(current)):
                 outages.append(current := [])
             current.append(step)

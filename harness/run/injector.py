@@ -21,12 +21,12 @@ from harness.core.fault import (
     Evidence,
     Fault,
     FaultTraits,
-    Lane,
+    Track,
     brief,
     describe,
     evidence_labels,
     fault_traits,
-    lane_of,
+    track_of,
     unmet_requirement,
 )
 from harness.core.fault_hooks import fault_hooks
@@ -63,11 +63,11 @@ class Active:
         return fault_traits(self.header.fault)
 
     @property
-    def lane(self) -> Lane | None:
-        """The lane that heals it; None for a fault of an operation, which heals it itself."""
+    def track(self) -> Track | None:
+        """The track that heals it; None for a fault of an operation, which heals it itself."""
         if self.header.parent:
             return None
-        return "dense" if self.header.dense else lane_of(self.header.fault)
+        return "dense" if self.header.dense else track_of(self.header.fault)
 
     @property
     def has_ended(self) -> bool:
@@ -251,7 +251,7 @@ class Injector:
         else:
             self._note_hits(entry, recorded_hits(evidence.details))
             # Count first: the next step may wait for `healed` as soon as no fault is active.
-            self.healed += entry.lane == "faults"
+            self.healed += entry.track == "faults"
         finally:
             if not entry.traits.delays_threads:
                 self._healed_ns = time.monotonic_ns()
@@ -290,13 +290,15 @@ class Injector:
             self.await_work()
         return self.heal(entry)
 
-    def heal_all(self, lane: Lane | None = None) -> None:
-        """Heal all faults, or one lane's, in parallel; raises HealFailed after trying every one.
+    def heal_all(self, track: Track | None = None) -> None:
+        """Heal all faults, or one track's, in parallel; raises HealFailed after trying every one.
 
         Heals depend on each other: a link probe needs a running broker, and a KRaft broker needs
         its links in order to start.
         """
-        entries = [e for e in tuple(self.active) if e.lane is not None and lane in (None, e.lane)]
+        entries = [
+            e for e in tuple(self.active) if e.track is not None and track in (None, e.track)
+        ]
         heals = [self.executor.submit(self.heal, entry) for entry in entries]
         failures = [failure for heal in heals if (failure := heal.exception())]
         # Such a fault has been healed, and only the journal lacks that.

@@ -15,7 +15,7 @@ from harness.core.cluster import Broker
 from harness.core.coordinators import transactional_id_in_run
 from harness.core.errors import HealFailed, KafkaChaosError, WaitTimeout
 from harness.core.event import Awaited, Event
-from harness.core.fault import Evidence, Fault, Lane, describe, fault_traits, phrase, target_traits
+from harness.core.fault import Evidence, Fault, Track, describe, fault_traits, phrase, target_traits
 from harness.core.fault_hooks import fault_hooks
 from harness.core.hit import HIT_COUNT, has_missed
 from harness.core.scenario import Scenario, Step, step_json
@@ -101,7 +101,7 @@ def never_heard(event: Event) -> Awaited:
 
 @dataclass(slots=True, kw_only=True)
 class Nemesis:
-    """Injects, holds and heals the steps of one lane of a plan.
+    """Injects, holds and heals the steps of one track of a plan.
 
     Attributes:
         seed: victims are drawn from random streams derived from it.
@@ -117,10 +117,10 @@ class Nemesis:
             again; None for no limit.
         is_vain: returns True if, with no fault active, the ISRs can never be full again. The
             nemesis then sets `has_given_up` and starts no more steps.
-        lane: operations, thread delays and dense faults have their own nemeses, which wait neither
+        track: operations, thread delays and dense faults have their own nemeses, which wait neither
             for ISRs nor for other faults.
         turns: the ids of the faults that wait to start, shared with the operations' own faults.
-        begun: the ids of the steps whose victims have been chosen, shared by all lanes. Those that
+        begun: the ids of the steps whose victims have been chosen, shared by all tracks. Those that
             it has from the start are not run.
     """
 
@@ -133,7 +133,7 @@ class Nemesis:
     listen: Callable[[Event], Awaited] = field(default=never_heard)
     destroys_at_most: int | None = None
     is_vain: Callable[[], bool] = lambda: False
-    lane: Lane = "faults"
+    track: Track = "faults"
     turns: deque[str] = field(default_factory=deque)
     begun: set[str] = field(default_factory=set)
     limits: StepLimits = field(default_factory=StepLimits)
@@ -149,15 +149,15 @@ class Nemesis:
     """The brokers that were stopped since all ISRs were last seen full."""
     _isr_timeout_s: float = _FULL_ISR_S
 
-    def for_lane(self, lane: Lane) -> "Nemesis":
-        """Return the nemesis of another lane of the same plan."""
-        if lane == self.lane:
+    def for_track(self, track: Track) -> "Nemesis":
+        """Return the nemesis of another track of the same plan."""
+        if track == self.track:
             return self
         return Nemesis(
             injector=self.injector,
             seed=self.seed,
             max_at_once=1,
-            lane=lane,
+            track=track,
             limits=self.limits,
             has_full_isr=self.has_full_isr,
             listen=self.listen,
@@ -171,7 +171,7 @@ class Nemesis:
         Raises HealFailed, and starts no more steps, if a fault cannot be healed.
         """
         begin_ns = time.monotonic_ns()
-        own = [(n, step) for n, step in enumerate(steps, 1) if step.lane == self.lane]
+        own = [(n, step) for n, step in enumerate(steps, 1) if step.track == self.track]
         own = [(number, step) for number, step in own if str(number) not in self.begun]
         waiting = [
             PendingStep(
@@ -217,7 +217,7 @@ class Nemesis:
             for each in in_flight:
                 each.exception()
             try:
-                self.injector.heal_all(self.lane)
+                self.injector.heal_all(self.track)
             finally:
                 self._collect_heals()
 
@@ -279,11 +279,11 @@ class Nemesis:
         self.limits.skip(entry.fault_id, entry.step, reason)
 
     def _own(self) -> list[Active]:
-        return [entry for entry in tuple(self.injector.active) if entry.lane == self.lane]
+        return [entry for entry in tuple(self.injector.active) if entry.track == self.track]
 
     def _has_turn(self, step: PendingStep) -> bool:
         """Queue a due fault behind those of operations, and return whether it may start."""
-        if self.lane != "faults":
+        if self.track != "faults":
             return True
         if step.fault_id not in self.turns:
             self.turns.append(step.fault_id)
@@ -358,7 +358,7 @@ class Nemesis:
     def _is_free(self, fault: Fault, victims: Sequence[Broker]) -> bool:
         """Return whether the fault can be confirmed on these brokers alongside the active ones."""
         new = fault_traits(fault)
-        if new.is_harmless or self.lane == "dense":
+        if new.is_harmless or self.track == "dense":
             return True
         if self.limits.skips_impossible:
             cluster = self.injector.cluster
@@ -471,7 +471,7 @@ class Nemesis:
             return max(0.0, min(timeout_s, left_s))
 
         starts_alone = waiting.opens or (step.after is None and self._nothing_is_held())
-        if starts_alone and self.lane == "faults":
+        if starts_alone and self.track == "faults":
             try:
                 timeout_s = min(self._isr_timeout_s, _SKIPPING_FULL_ISR_S if skips else _FULL_ISR_S)
                 wait_until(

@@ -46,7 +46,7 @@ class PendingStep:
         if after is None:
             return self.due_ns
         if self.awaited is None:
-            # The preceding step is in another lane and has not begun.
+            # The preceding step is in another track and has not begun.
             return now_ns + LISTEN_EVERY_NS
         # A step that waits for an event never starts before its scheduled time.
         since_ns = max(self.due_ns, self.listening_ns)

@@ -255,12 +255,12 @@ class ScenarioRun:
             is_vain=BrokerExits(context.cluster, restart=parts.restart_broker).is_permanent,
             limits=limits,
             await_load=await_load,
-            # Only one lane may wait for a program.
+            # Only one track may wait for a program.
             await_pause=await_load if _has_only_operations(steps) and apps else parts.await_pause,
             begun=past,
         )
         host_operations(nemesis, steps, context)
-        nemeses = map(nemesis.for_lane, sorted({nemesis.lane, *(step.lane for step in steps)}))
+        nemeses = map(nemesis.for_track, sorted({nemesis.track, *(step.track for step in steps)}))
         failures: list[BaseException] = []
         tasks = (*(partial(each.run, steps) for each in nemeses), *other_tasks)
         with context.phase("faults"):
@@ -347,4 +347,4 @@ def _planned_faults(steps: Sequence[Step]) -> str:
 
 
 def _has_only_operations(steps: Sequence[Step]) -> bool:
-    return all(step.lane == "operations" for step in steps if not step.case)
+    return all(step.track == "operations" for step in steps if not step.case)

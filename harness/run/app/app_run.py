@@ -129,8 +129,8 @@ class AppRun(ScenarioRun):
                     return
         for ledger in app.ledgers:
             ledger.forget_arrived()
-        kinds = {step.lane for step in steps if not step.case}
-        app.shared.has_other_tracks = kinds not in ({"faults"}, {"operations"})
+        tracks = {step.track for step in steps if not step.case}
+        app.shared.has_other_tracks = tracks not in ({"faults"}, {"operations"})
         context.parts.add(_Processing(app.recovery))
         self._inject_faults(context, apps=app.stages, from_s=used_s)
 

@@ -35,7 +35,7 @@ def with_only(scenario: Scenario, names: Sequence[str]) -> Scenario | None:
 
 
 def _can_be_limited(step: Step) -> bool:
-    return step.lane == "delays" and hasattr(step.fault, "only")
+    return step.track == "delays" and hasattr(step.fault, "only")
 
 
 def _limited(step: Step, only: str) -> Step:

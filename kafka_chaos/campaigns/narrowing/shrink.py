@@ -229,8 +229,10 @@ def _fewer(
 
 def _split_delays(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
     """Return the thread delays that only accompany other steps, and those other steps."""
-    others = [step for step in steps if step.lane != "delays"]
-    return ([step for step in steps if step.lane == "delays"], others) if others else ([], [*steps])
+    others = [step for step in steps if step.track != "delays"]
+    return (
+        ([step for step in steps if step.track == "delays"], others) if others else ([], [*steps])
+    )
 
 
 def _with_steps(scenario: Scenario, steps: Sequence[Step]) -> Scenario:

@@ -12,7 +12,7 @@ from faults.scheduling.patterns import Tripwire
 from faults.scheduling.targets import Receivers
 from faults.thread_delay import ThreadDelay
 from harness.core.errors import UsageError
-from harness.core.fault import fault_traits, lane_of
+from harness.core.fault import fault_traits, track_of
 from harness.core.pattern import Alone
 from harness.core.settings.record import RUN_TOPIC, settings
 from harness.journals.verdict import BrokerException
@@ -83,7 +83,7 @@ def _repeating(step: PrecedingStep, recipe: Recipe) -> Iterator[Recipe]:
         yield replace(recipe, faults=faults, patterns=(Tripwire(str(fault.point)),))
         return
     # A recipe that upgrades has that operation already.
-    own = () if recipe.upgrades and lane_of(fault) == "once" else (fault,)
+    own = () if recipe.upgrades and track_of(fault) == "once" else (fault,)
     # A run in which no fault has a visible effect is UNKNOWN.
     outage = () if own and fault_traits(fault).causes_elections else (BrokerKill(),)
     hold_s = min(step.hold_s, _LONGEST_HOLD_S)

@@ -127,7 +127,7 @@ def _kinds(space: SearchSpace, settings: RunSettings, seed: int, *, fixed: RunSe
         fault, hooks = registered_name(step.fault), fault_hooks(step.fault)
         keys += [("fault", fault), ("pattern", step.pattern)]
         # An operation's target matters little, and it follows no other fault.
-        if step.lane == "faults":
+        if step.track == "faults":
             keys += [(fault, "at", place)] if (place := hooks.point or hooks.api) else []
             hit = (fault, "on", registered_name(step.target))
             keys.append((previous, registered_name(step.after.event), hit) if step.after else hit)

@@ -103,8 +103,8 @@ def test_the_faults_of_an_operation_take_turns_with_the_planned_ones(tmp_path):
 
     host_operations(nemesis, steps, context)
     threads = [
-        threading.Thread(target=nemesis.for_lane(lane).run, args=(steps, injector.stop))
-        for lane in {step.lane for step in steps}
+        threading.Thread(target=nemesis.for_track(track).run, args=(steps, injector.stop))
+        for track in {step.track for step in steps}
     ]
     for thread in threads:
         thread.start()

@@ -263,7 +263,7 @@ def test_dense_faults_do_not_overlap_each_other(run: Run) -> None:
         for at_s, name in ((1, "a"), (3, "b"))
     ]
 
-    run(FakeCluster(), steps, lane="dense")
+    run(FakeCluster(), steps, track="dense")
 
     assert events == ["+a", "-a", "+b", "-b"]
 

@@ -87,9 +87,9 @@ def test_two_runs_repeat_the_fault_with_delays_on_the_classes_of_the_stack():
     cells = cells_after(search(), 5, BUG)
 
     assert follow_ups(cells) == {3: BUG.id, 4: BUG.id}
-    (delays,) = [step.fault for step in slow_steps(cells[2]) if step.lane == "delays"]
+    (delays,) = [step.fault for step in slow_steps(cells[2]) if step.track == "delays"]
     assert delays.names == ("CoordinatorRuntime", "ReplicaManager", "Partition")
-    faults = [step for step in slow_steps(cells[2]) if step.lane != "delays"]
+    faults = [step for step in slow_steps(cells[2]) if step.track != "delays"]
     assert len(faults) >= 3
     assert {(brief(s.fault), describe(s.target)["name"], s.hold_s) for s in faults} == {
         ("partition", "coordinator_of", 8.0)
@@ -114,7 +114,7 @@ def test_the_users_faults_are_not_replaced_by_a_follow_up():
 def test_a_follow_up_keeps_the_users_timing():
     cell = cells_after(search(hold="2s-2s", duration="40s"), 3, BUG)[2]
 
-    assert {step.hold_s for step in slow_steps(cell) if step.lane == "faults"} == {2.0}
+    assert {step.hold_s for step in slow_steps(cell) if step.track == "faults"} == {2.0}
     assert (follow_ups([cell]), cell.run.scenario.duration_s) == ({3: BUG.id}, 40)
 
 
@@ -153,7 +153,7 @@ def test_a_failpoint_that_needs_another_fault_gets_it_again():
 
     cell = follow_up_of(write_flags(search(workload="send_poll").settings), step)
 
-    armed, trigger, *_ = (each for each in slow_steps(cell) if each.lane == "faults")
+    armed, trigger, *_ = (each for each in slow_steps(cell) if each.track == "faults")
     assert (brief(armed.fault), brief(trigger.fault)) == (step.fault, "partition")
 
 
@@ -165,7 +165,7 @@ def test_a_lead_of_an_upgrade_is_followed_up_with_one_upgrade(fault):
 
     cluster = cluster_to_start(cell.run.scenario)
     assert (cluster.kafka, cluster.upgrade_to) == ("4.3.1", "4.4.0")
-    assert [step.lane for step in slow_steps(cell)].count("once") == 1
+    assert [step.track for step in slow_steps(cell)].count("once") == 1
 
 
 def test_a_resumed_search_has_the_same_follow_ups():
