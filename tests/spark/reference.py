@@ -362,13 +362,13 @@ class Reference:
             self._add("G1c" if is_plain else "G1c-realtime", ANY, ANY, ANY)
 
     def _polling(self) -> None:
-        lanes: dict[tuple[int, int], list[Row]] = defaultdict(list)
+        streams: dict[tuple[int, int], list[Row]] = defaultdict(list)
         for poll in self.polls:
-            lanes[poll["process"], poll["partition"]].append(poll)
-        for (process, partition), lane in lanes.items():
-            lane.sort(key=lambda poll: (poll["time_ns"], poll["op"], poll["position"]))
+            streams[poll["process"], poll["partition"]].append(poll)
+        for (process, partition), stream in streams.items():
+            stream.sort(key=lambda poll: (poll["time_ns"], poll["op"], poll["position"]))
             mine = [one for one in self.run.event if one["process"] == process]
-            for before, after in pairwise(lane):
+            for before, after in pairwise(stream):
                 internal = before["op"] == after["op"]
                 moved = any(e["f"] == "rebalance" and e["op"] == after["op"] for e in mine)
                 resets = [
@@ -416,7 +416,7 @@ class Reference:
         return self._may_be_gone(read) and self._is_searched(self.values[read["value"]])
 
     def _sending(self) -> None:
-        lanes: dict[tuple[int, int], list[tuple[int, Value]]] = defaultdict(list)
+        streams: dict[tuple[int, int], list[tuple[int, Value]]] = defaultdict(list)
         for send in self.run.send:
             one = self.values[send["value"]]
             if one.type not in ("ok", "info"):
@@ -425,9 +425,9 @@ class Reference:
             if partition is None and (one.finals or one.polls):
                 partition = lowest(one.finals or one.polls)[0]
             if partition is not None:
-                lanes[send["process"], partition].append((send["op"], one))
-        for (process, partition), lane in lanes.items():
-            for (before_op, before), (op, after) in pairwise(sorted(lane, key=lambda it: it[0])):
+                streams[send["process"], partition].append((send["op"], one))
+        for (process, partition), stream in streams.items():
+            for (before_op, before), (op, after) in pairwise(sorted(stream, key=lambda it: it[0])):
                 rebuilt = any(
                     event["f"] == "error"
                     and event["process"] == process

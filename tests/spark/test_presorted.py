@@ -37,12 +37,12 @@ def skimmed(rows: Sequence[Row], size: int, **kernel: Any) -> list[Row]:
     return [row for batch in _kernel(**kernel)(iter(batches)) for row in batch.to_pylist()]
 
 
-def lanes(rows: Sequence[Row], order: tuple[str, ...]) -> Iterator[list[Row]]:
-    by_lane: dict[Any, list[Row]] = defaultdict(list)
+def streams(rows: Sequence[Row], order: tuple[str, ...]) -> Iterator[list[Row]]:
+    by_stream: dict[Any, list[Row]] = defaultdict(list)
     for row in rows:
-        by_lane[row["process"], row["topic"], row["partition"]].append(row)
-    for lane in by_lane.values():
-        yield sorted(lane, key=lambda row: tuple(row[name] for name in order))
+        by_stream[row["process"], row["topic"], row["partition"]].append(row)
+    for stream in by_stream.values():
+        yield sorted(stream, key=lambda row: tuple(row[name] for name in order))
 
 
 POLL_ORDER = ("time_ns", "op", "position")
@@ -51,8 +51,8 @@ POLL_ORDER = ("time_ns", "op", "position")
 def turns(rows: Sequence[Row]) -> set[tuple[int, ...]]:
     """Return the neighbours that are not next to each other, by their times and offsets."""
     found: set[tuple[int, ...]] = set()
-    for lane in lanes(rows, POLL_ORDER):
-        for before, after in pairwise(lane):
+    for stream in streams(rows, POLL_ORDER):
+        for before, after in pairwise(stream):
             left_out = (
                 "batch" in before
                 and before["batch"] == after["batch"]
@@ -120,7 +120,7 @@ class Told:
 
 
 def reversals(rows: Sequence[Row], told: dict[int, Told]) -> set[tuple[int, int]]:
-    """Return the neighbouring sends of a lane whose places are reversed, by their numbers."""
+    """Return the neighbouring sends of a stream whose places are reversed, by their numbers."""
     placed = []
     for row in rows:
         known = told.get(row["value"])
@@ -131,8 +131,8 @@ def reversals(rows: Sequence[Row], told: dict[int, Told]) -> set[tuple[int, int]
             position = row["offset"] if known is None else known.position
             placed.append(row | {"partition": partition, "position": position})
     found = set()
-    for lane in lanes(placed, ("op",)):
-        for before, after in pairwise(lane):
+    for stream in streams(placed, ("op",)):
+        for before, after in pairwise(stream):
             known_both = before["position"] is not None and after["position"] is not None
             if known_both and after["position"] <= before["position"]:
                 found.add((before["op"], after["op"]))
@@ -174,7 +174,7 @@ def test_every_reversal_of_sends_is_skimmed(size: int) -> None:
         assert reversals(kept, told) == reversals(rows, told), seed
 
 
-def test_an_unsorted_lane_is_kept_whole_and_marked() -> None:
+def test_an_unsorted_stream_is_kept_whole_and_marked() -> None:
     rows, _ = sent(random.Random(2), 50)
     rows = [row for row in rows if row["offset"] is not None]
     rows[10], rows[30] = rows[30], rows[10]

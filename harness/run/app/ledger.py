@@ -42,7 +42,7 @@ class Input:
 
     Attributes:
         place: its topic and partition.
-        lane: its producer and its key or, if keys do not repeat, its partition.
+        ordering_key: its producer and its key or, if keys do not repeat, its partition.
         route: the bit set of the outputs that have it.
         is_repeated: one output has it twice, or more often than the input.
         repeats: the further copies in the input, less those in the outputs.
@@ -52,7 +52,7 @@ class Input:
     acknowledged_ns: int = 0
     place: tuple[str, int] = ("", 0)
     offset: int | None = None
-    lane: tuple[int, int] = (0, 0)
+    ordering_key: tuple[int, int] = (0, 0)
     route: int = 0
     is_repeated: bool = False
     repeats: int = 0
@@ -62,8 +62,8 @@ class Ledger:
     """Matches acknowledged inputs with outputs. Times are on the monotonic clock.
 
     An input has *arrived* once its outputs meet the rule. Until `require` is called, any output
-    does. An input is *overtaken* if a later one of its lane has arrived while it has not. Lists by
-    partition have only the partitions that have had an input.
+    does. An input is *overtaken* if a later one with its ordering key has arrived while it has not.
+    Lists by partition have only the partitions that have had an input.
 
     For a stage of a `path`, a record of another stage counts as sent and acknowledged when the
     observer has read it.
@@ -106,7 +106,7 @@ class Ledger:
         self._written = Counter[tuple[str, int]]()
         self._usual_ns: dict[tuple[str, int], int] = {}
         self._begun_ns: dict[tuple[str, int], int] = {}
-        self._newest_of_lane: dict[tuple[int, int], int] = {}
+        self._newest_by_key: dict[tuple[int, int], int] = {}
         self._last_acknowledged: dict[int, int] = {}
         self._awaited: dict[int, int] = {}
         self._arrived_in_wait: set[tuple[int, int]] = set()
@@ -169,7 +169,7 @@ class Ledger:
             self._waiting = {v: each for v, each in sent.items() if not self.has_arrived(each)}
             self.arrived = len(sent) - len(self._waiting)
             arrived = sorted(sent.keys() - self._waiting)
-            self._newest_of_lane = {sent[value].lane: value for value in arrived}
+            self._newest_by_key = {sent[value].ordering_key: value for value in arrived}
             self._newest_sent_ns = dict.fromkeys(self._newest_sent_ns, 0) | dict(
                 sorted((sent[value].place, sent[value].sent_ns) for value in arrived)
             )
@@ -244,7 +244,7 @@ class Ledger:
         partition `within_s` before now.
         """
         with self._lock:
-            newest = {producer_of(value): value for value in sorted(self._newest_of_lane.values())}
+            newest = {producer_of(value): value for value in sorted(self._newest_by_key.values())}
             return all(self.active_since(time.monotonic_ns() - round(within_s * 1e9))) and any(
                 value < newest.get(producer_of(value), -1) < value + 2 * EVERY_KEY
                 for value, each in self._required(due_ns)
@@ -343,7 +343,7 @@ class Ledger:
         return entry.offset is not None and entry.offset < self._committed.get(entry.place, 0)
 
     def _is_overtaken(self, value: int, entry: Input) -> bool:
-        return self._newest_of_lane.get(entry.lane, -1) > value
+        return self._newest_by_key.get(entry.ordering_key, -1) > value
 
     def _take(self, batch: pa.RecordBatch) -> None:
         table = batch.schema.metadata[b"table"]
@@ -406,7 +406,10 @@ class Ledger:
         entry = self._waiting[value] = self._inputs.setdefault(value, Input())
         entry.sent_ns, entry.acknowledged_ns = sent_ns, acknowledged_ns
         entry.place, entry.offset = place, offset
-        entry.lane = producer, partition if topic in self._spec.spread_inputs else key_of(value)
+        entry.ordering_key = (
+            producer,
+            partition if topic in self._spec.spread_inputs else key_of(value),
+        )
         self._arrival_ns.setdefault(entry.place, 0)
         self._newest_sent_ns.setdefault(entry.place, 0)
         self._match(value)
@@ -444,4 +447,6 @@ class Ledger:
         self.latency_s = (now_ns - sent_ns) / 1e9
         self._arrival_ns[place] = now_ns
         self._newest_sent_ns[place] = max(self._newest_sent_ns.get(place, 0), sent_ns)
-        self._newest_of_lane[entry.lane] = max(value, self._newest_of_lane.get(entry.lane, -1))
+        self._newest_by_key[entry.ordering_key] = max(
+            value, self._newest_by_key.get(entry.ordering_key, -1)
+        )

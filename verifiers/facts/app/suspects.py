@@ -377,17 +377,20 @@ def absent(ids: DataFrame, runs: DataFrame, pending: DataFrame, vanished: DataFr
 
 def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
     """Return a row for each tested input and each requirement that its final outputs fail."""
-    lane, bits = (
+    ordering_key, bits = (
         F.when(F.col("is_spread"), F.col("partition")).otherwise(F.col("key")),
         F.col("bits"),
     )
     ruled = ids.join(runs.select("topic", "rule", "is_spread"), "topic").withColumns(
-        {"lane": lane, "places": F.col("final_in").bitwiseOR(F.coalesce("passed", F.lit(0)))}
+        {
+            "ordering_key": ordering_key,
+            "places": F.col("final_in").bitwiseOR(F.coalesce("passed", F.lit(0))),
+        }
     )
     newest = (
         ruled.withColumn("bits", F.explode("rule.bits"))
         .where(_has("places", bits) | _has("seen_in", bits))
-        .groupBy("topic", "lane", "bits")
+        .groupBy("topic", "ordering_key", "bits")
         .agg(F.max("position").alias("newest"))
     )
     earlier = Window.partitionBy("topic", "partition").orderBy("position")
@@ -409,7 +412,7 @@ def _unmet(ids: DataFrame, runs: DataFrame) -> DataFrame:
         .where(~_has("places", bits) & (F.col("given").isNull() | _has("entered", F.col("given"))))
         .join(runs.drop("rule", "is_spread"), "topic")
         .where(_is_tested())
-        .join(F.broadcast(newest), ["topic", "lane", "bits"], "left")
+        .join(F.broadcast(newest), ["topic", "ordering_key", "bits"], "left")
         .withColumn("losers", _possible_losers())
         .withColumn("by", F.array_min(F.transform(losers, _progress))["number"])
         .withColumns(

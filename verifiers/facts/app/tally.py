@@ -136,18 +136,18 @@ def tally(ids: Columns, expected: Expected, bin_ns: int) -> Tally:
 
 
 def suspects_in(ids: Columns, expected: Expected, gaps: Mapping[int, Numbers]) -> Flags:
-    """Flag the violations, each lane's newest output, and the outputs on both sides of each gap.
+    """Flag the violations, each ordering key's newest output, and the outputs around each gap.
 
     `gaps` are those of all tasks.
     """
     flags, position = _flags(ids, expected), ids["position"]
     wanted = flags["repeated"] | flags["phantoms"] | (flags["tested"] & ~flags["arrived"])
-    is_placed, lane = position != NULL, ids["partition" if expected.is_spread else "key"]
+    is_placed, ordering_key = position != NULL, ids["partition" if expected.is_spread else "key"]
     for bits in (*expected.rule, *(rule.bits for rule in expected.branch_rules)):
         reached = is_placed & ((_places(ids) | ids["seen_in"]) & bits != 0)
         newest = np.full(KEYS, -1)
-        np.maximum.at(newest, lane[reached], position[reached])
-        wanted[reached] |= position[reached] == newest[lane[reached]]
+        np.maximum.at(newest, ordering_key[reached], position[reached])
+        wanted[reached] |= position[reached] == newest[ordering_key[reached]]
     was_seen = is_placed & (ids["first_ns"] != NULL)
     for partition, positions in gaps.items():
         seen = np.flatnonzero(was_seen & (ids["partition"] == partition))

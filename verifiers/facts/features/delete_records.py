@@ -110,17 +110,17 @@ def _fragile_ns(events: RunEvents, request: LogStart) -> int | None:
 
 def _reads_below(inputs: FeatureInputs, requests: DataFrame) -> DataFrame:
     """Return the reads below a request, by consumers that sought after it was confirmed."""
-    lane = ["process", *_PARTITION]
+    stream = ["process", *_PARTITION]
     floors = (
         inputs.history.events.where(F.col("f") == "seek")
         .join(requests, _PARTITION)
         .where(F.col("confirmed_ns") + _SEEK_NS < F.col("time_ns"))
-        .groupBy(*lane, F.col("time_ns").alias("seek_ns"))
+        .groupBy(*stream, F.col("time_ns").alias("seek_ns"))
         .agg(F.max("requested").alias("requested"))
     )
-    reads = inputs.history.polls.join(F.broadcast(floors), lane).where(
+    reads = inputs.history.polls.join(F.broadcast(floors), stream).where(
         (F.col("time_ns") > F.col("seek_ns")) & (F.col("offset") < F.col("requested"))
     )
     return from_current_leader(reads, inputs, "seek_ns").select(
-        *lane, "requested", "offset", "time_ns", F.lit("read").alias("source")
+        *stream, "requested", "offset", "time_ns", F.lit("read").alias("source")
     )

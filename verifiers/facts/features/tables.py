@@ -102,14 +102,14 @@ def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame)
     is at another stage, and a shifted clock moves the end of that time.
     """
     history = inputs.history
-    lane = ["process", *_PARTITION]
-    next_ns = F.lead("time_ns").over(Window.partitionBy(*lane).orderBy("time_ns"))
+    stream = ["process", *_PARTITION]
+    next_ns = F.lead("time_ns").over(Window.partitionBy(*stream).orderBy("time_ns"))
     half_ns = F.shiftright("delete_retention_ns", 1)
     rereads = (
         history.events.where(F.col("f") == "seek")
         .join(F.broadcast(limits), "topic")
         .select(
-            *lane,
+            *stream,
             "offset",
             "delete_retention_ns",
             F.col("time_ns").alias("begin_ns"),
@@ -127,10 +127,10 @@ def missed_tombstones(inputs: FeatureInputs, last: DataFrame, limits: DataFrame)
     quiet = unexplained(quiet, windows, [Cause.CLOCK_SHIFT], stamped).drop("delete_retention_ns")
     reads = (
         readable(history.polls)
-        .join(F.broadcast(quiet), lane)
+        .join(F.broadcast(quiet), stream)
         .where((F.col("time_ns") > F.col("begin_ns")) & (F.col("time_ns") < F.col("end_ns")))
     )
-    reread = Window.partitionBy(*lane, "begin_ns")
+    reread = Window.partitionBy(*stream, "begin_ns")
     tables = (
         with_keys(reads, limits)
         .groupBy("process", "begin_ns", *KEY)

@@ -197,8 +197,10 @@ def _gaps(tables: Sequence[Numbers], since_ns: int) -> Iterator[dict[str, Any]]:
     acked = np.add.reduceat(acked[order], starts)
     first = np.minimum.reduceat(first[order], starts).clip(min=since_ns)
     last = np.maximum.reduceat(last[order], starts).clip(min=since_ns)
-    lanes = starts_of([partition])
-    for begin, end in zip(lanes, np.append(lanes[1:], len(partition)), strict=True):
+    partition_starts = starts_of([partition])
+    for begin, end in zip(
+        partition_starts, np.append(partition_starts[1:], len(partition)), strict=True
+    ):
         row: dict[str, Any] = {
             "partition": int(partition[begin]),
             "acked": int(acked[begin:end].sum()),

@@ -159,10 +159,10 @@ def _blocks_of(
     rows = rows[
         grouped([column[rows] for column in (topic, process, partition) if column is not None])
     ]
-    lane = [column[rows] for column in (topic, process, partition) if column is not None]
+    stream = [column[rows] for column in (topic, process, partition) if column is not None]
     offset, value, legible = offset[rows], value[rows], legible[rows]
     block = offset >> BLOCK_BITS
-    starts = starts_of([*lane, block])
+    starts = starts_of([*stream, block])
     bits = _ONE << (offset.view(np.uint64) & _LAST)
     hashes = np.where(legible, _hashes(offset, value), np.uint64(0))
     firsts = rows[starts]

@@ -1,18 +1,18 @@
 """Selects the rows that the order checks need from presorted files, avoiding a full sort.
 
 A sealed file holds one client's operations in order, so nearly all rows that an order check
-compares are adjacent. A *lane* is the rows of one process in one partition. One pass over the
+compares are adjacent. A *stream* is the rows of one process in one partition. One pass over the
 batches keeps:
 
 - each consecutive pair that is out of order: the later offset is not the next one (polls), or is
   not higher (sends);
 - each pair of sends that contains or encloses a suspicious value;
-- the first and last row of each lane in each batch, to compare across batches.
+- the first and last row of each stream in each batch, to compare across batches.
 
-Each kept row records its batch and its position in the lane, which shows where in-order rows were
+Each kept row records its batch and its position in the stream, which shows where in-order rows were
 dropped. A window over the kept rows therefore finds the same violations as one over all rows.
 
-This requires that the batches of a lane do not overlap. If `are_sorted` detects a file written in
+This requires that the batches of a stream do not overlap. If `are_sorted` detects a file written in
 another order, all rows must be sorted instead.
 """
 
@@ -34,14 +34,14 @@ from verifiers.spark.arrow import BatchFunction
 from verifiers.spark.columns import INT, LONG, struct
 
 UNSORTED = -1
-"""The `place` of rows whose lane is not sorted within its batch."""
+"""The `place` of rows whose stream is not sorted within its batch."""
 
-_LANE = ("process", "topic", "partition")
+_STREAM = ("process", "topic", "partition")
 _POLL_ORDER = ("time_ns", "op", "position")
 _SEND_ORDER = ("op",)
 
-_POLL_COLUMNS = [*_LANE, "op", "position", "offset", "value", "time_ns"]
-_SEND_COLUMNS = [*_LANE, "op", "offset", "value", "complete_ns", "txn"]
+_POLL_COLUMNS = [*_STREAM, "op", "position", "offset", "value", "time_ns"]
+_SEND_COLUMNS = [*_STREAM, "op", "offset", "value", "complete_ns", "txn"]
 
 
 def _kept_of(schema: StructType, columns: Sequence[str]) -> StructType:
@@ -58,7 +58,7 @@ def polls(history: History) -> DataFrame:
     Columns:
         process, topic, partition, op, position, offset, value, time_ns: as recorded.
         batch: the batch that contained the row.
-        place: the row's position in its lane within that batch, or UNSORTED.
+        place: the row's position in its stream within that batch, or UNSORTED.
     """
     key_blocks = history.removals.key_blocks
     gaps = None if key_blocks is None else CompactedGaps.of(key_blocks)
@@ -74,8 +74,8 @@ def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
     Columns:
         process, topic, partition, op, offset, value, complete_ns, txn: as recorded; offset is null
             unless the send was acknowledged.
-        batch, place: as in `polls`. A send without an offset has no lane and is always kept. It can
-            only be a violation if its value was read, and then it is in `suspicious`.
+        batch, place: as in `polls`. A send without an offset has no stream and is always kept. It
+            can only be a violation if its value was read, and then it is in `suspicious`.
     """
     kernel = _kernel(_SEND_ORDER, np.sort(np.asarray(suspicious, dtype=np.int64)))
 
@@ -86,7 +86,7 @@ def sends(history: History, suspicious: Sequence[int]) -> DataFrame:
 
 
 def polls_in(rows: pa.RecordBatch) -> pa.RecordBatch:
-    """Like `polls`, for all polls of a history in one batch. An unsorted lane is kept whole."""
+    """Like `polls`, for all polls of a history in one batch. An unsorted stream is kept whole."""
     return _kept(rows.select(_POLL_COLUMNS), 0, _POLL_ORDER, None, None)
 
 
@@ -107,14 +107,14 @@ def are_sorted(polls: DataFrame, sends: DataFrame) -> tuple[bool, bool]:
 
 
 def _unsorted_parts(kept: DataFrame, order: Sequence[str]) -> DataFrame:
-    """Return a row for each part of a lane that is unsorted or overlaps an earlier part."""
-    laned = kept.where(F.col("partition").isNotNull() & F.col("offset").isNotNull())
+    """Return a row for each part of a stream that is unsorted or overlaps an earlier part."""
+    in_streams = kept.where(F.col("partition").isNotNull() & F.col("offset").isNotNull())
     key = F.struct(*order)
-    spans = laned.groupBy(*_LANE, "batch").agg(
+    spans = in_streams.groupBy(*_STREAM, "batch").agg(
         F.min(key).alias("begin"), F.max(key).alias("end"), F.min("place").alias("place")
     )
     before = F.max("end").over(
-        Window.partitionBy(*_LANE).orderBy("begin").rowsBetween(Window.unboundedPreceding, -1)
+        Window.partitionBy(*_STREAM).orderBy("begin").rowsBetween(Window.unboundedPreceding, -1)
     )
     return spans.select("place", "begin", before.alias("before")).where(
         (F.col("place") == UNSORTED) | (F.col("before") >= F.col("begin"))
@@ -139,7 +139,7 @@ def _kernel(
     """Return the batch function that selects rows.
 
     Args:
-        order: the columns that a lane is sorted by.
+        order: the columns that a stream is sorted by.
         suspicious: sorted values whose sends are kept; None if the rows are polls.
         gaps: the gaps between polled records that count as in order.
     """
@@ -163,18 +163,18 @@ def _kept(
 ) -> pa.RecordBatch:
     if not batch.num_rows:
         return _with_places(batch, number, np.zeros(0, np.int64))
-    by_lane, lane = _lanes(batch)
-    same = lane[1:] == lane[:-1]
+    by_stream, stream = _streams(batch)
+    same = stream[1:] == stream[:-1]
     first = np.concatenate(([True], ~same))
     starts = np.flatnonzero(first)
-    place = np.arange(len(lane)) - np.repeat(starts, np.diff(np.append(starts, len(lane))))
+    place = np.arange(len(stream)) - np.repeat(starts, np.diff(np.append(starts, len(stream))))
 
-    offset_delta = np.diff(numbers(batch, "offset")[0][by_lane])
+    offset_delta = np.diff(numbers(batch, "offset")[0][by_stream])
     is_normal = (offset_delta == 1) if suspicious is None else (offset_delta > 0)
     if gaps is not None:
-        is_normal |= gaps.between(batch, by_lane)
+        is_normal |= gaps.between(batch, by_stream)
     if suspicious is not None:
-        value = numbers(batch, "value")[0][by_lane]
+        value = numbers(batch, "value")[0][by_stream]
         # Keep the pair if a suspicious value is in [before, after].
         is_normal &= np.searchsorted(suspicious, value[:-1]) == np.searchsorted(
             suspicious, value[1:], "right"
@@ -184,14 +184,14 @@ def _kept(
     out_of_order = same & ~is_normal
     wanted[1:] |= out_of_order
     wanted[:-1] |= out_of_order
-    wanted |= lane < 0
+    wanted |= stream < 0
 
-    unsorted = np.unique(lane[1:][same & ~_rising(batch, by_lane, order)])
-    misordered = np.isin(lane, unsorted[unsorted >= 0])
+    unsorted = np.unique(stream[1:][same & ~_rising(batch, by_stream, order)])
+    misordered = np.isin(stream, unsorted[unsorted >= 0])
     wanted |= misordered
     place[misordered] = UNSORTED
 
-    return _with_places(batch.take(pa.array(by_lane[wanted])), number, place[wanted])
+    return _with_places(batch.take(pa.array(by_stream[wanted])), number, place[wanted])
 
 
 def _with_places(kept: pa.RecordBatch, number: int, places: Numbers) -> pa.RecordBatch:
@@ -199,8 +199,8 @@ def _with_places(kept: pa.RecordBatch, number: int, places: Numbers) -> pa.Recor
     return kept.append_column("place", pa.array(places, pa.int32()))
 
 
-def _lanes(batch: pa.RecordBatch) -> tuple[Numbers, Numbers]:
-    """Return a row order that groups the lanes, and each row's lane id in that order.
+def _streams(batch: pa.RecordBatch) -> tuple[Numbers, Numbers]:
+    """Return a row order that groups the streams, and each row's stream id in that order.
 
     The id is -1 if the partition or offset is unknown.
     """
@@ -210,16 +210,16 @@ def _lanes(batch: pa.RecordBatch) -> tuple[Numbers, Numbers]:
     known &= numbers(batch, "offset")[1]
     order = grouped([known.astype(np.int64), topic, process - process.min(), partition])
     # 24 bits for the partition, 16 for the batch's topic code, and the rest for the process.
-    lanes = (process << 40) | (topic << 24) | partition
-    return order, np.where(known, lanes, -1)[order]
+    streams = (process << 40) | (topic << 24) | partition
+    return order, np.where(known, streams, -1)[order]
 
 
-def _rising(batch: pa.RecordBatch, by_lane: Numbers, order: Sequence[str]) -> Flags:
-    """Flag each row, in lane order, that sorts strictly before the next by the `order` columns."""
-    rising = np.zeros(len(by_lane) - 1, dtype=np.bool_)
-    is_tied = np.ones(len(by_lane) - 1, dtype=np.bool_)
+def _rising(batch: pa.RecordBatch, by_stream: Numbers, order: Sequence[str]) -> Flags:
+    """Flag each row, in stream order, that is strictly before the next by the `order` columns."""
+    rising = np.zeros(len(by_stream) - 1, dtype=np.bool_)
+    is_tied = np.ones(len(by_stream) - 1, dtype=np.bool_)
     for name in order:
-        column = numbers(batch, name)[0][by_lane]
+        column = numbers(batch, name)[0][by_stream]
         rising |= is_tied & (column[1:] > column[:-1])
         is_tied &= column[1:] == column[:-1]
     return rising
