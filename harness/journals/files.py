@@ -52,7 +52,7 @@ class LinesFile(Generic[R]):
         """Return the valid records, and add a message to `problems` if there are others."""
         path, problems = run / self.name, [] if problems is None else problems
         if not path.is_file():
-            problems.append(f"{path.name}: not found, so its lane is missing.")
+            problems.append(f"{path.name}: not found, so its chart is missing.")
             return []
         records, unreadable = [], 0
         for line in path.read_text(encoding="utf-8", errors="replace").split("\n"):

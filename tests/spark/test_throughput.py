@@ -1,4 +1,4 @@
-"""The lanes: how wide their bins are, and that Spark counts what plain Python counts."""
+"""The throughput: how wide its bins are, and that Spark counts what plain Python counts."""
 
 import math
 import random
@@ -18,7 +18,7 @@ from pyspark.sql.pandas.types import to_arrow_schema
 
 from harness.core.contract import Contract
 from harness.core.fault import FaultTraits
-from harness.journals.lanes import PartitionGap
+from harness.journals.throughput import PartitionGap
 from harness.journals.verdict import Counts
 from tests.parsed import info_of
 from tests.spark.conftest import to_history

@@ -267,17 +267,17 @@ def test_a_checker_that_crashes_leaves_its_trace_and_stops_no_other(
         assert report.reasons[number].startswith(f"The checker {name} crashed (")
 
 
-def test_the_lanes_count_what_happened_second_by_second(judged: Mapping[str, Judged]) -> None:
-    lanes = json.loads((judged["five seconds"].path / "lanes.json").read_text())
+def test_the_throughput_counts_what_happened_second_by_second(judged: Mapping[str, Judged]) -> None:
+    throughput = json.loads((judged["five seconds"].path / "lanes.json").read_text())
 
-    assert lanes["rows"] == [
+    assert throughput["rows"] == [
         [0, 1, 0, 0, 500.0, 500.0, 500.0, 0],
         [1, 1, 0, 0, 500.0, 500.0, 500.0, 0],
         [2, 0, 1, 0, None, None, None, 0],
         [3, 0, 0, 0, None, None, None, 1],
         [4, 1, 0, 0, 500.0, 500.0, 500.0, 0],
     ]
-    (partition,) = lanes["partitions"]
+    (partition,) = throughput["partitions"]
     assert (partition["acked"], partition["gap_s"]) == (3, 3.0)
     assert partition["gap_from_ns"] == 1_500_000_000
 

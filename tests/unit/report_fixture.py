@@ -170,7 +170,7 @@ def changes() -> list[dict[str, Any]]:
     ]
 
 
-def lanes_document(seconds: float = 56, bins: int = 560) -> dict[str, Any]:
+def throughput_document(seconds: float = 56, bins: int = 560) -> dict[str, Any]:
     width = seconds / bins
     rows: list[list[Any]] = []
     for n in range(bins):
@@ -264,7 +264,7 @@ def build(folder: Path, *, verdict: dict[str, Any], **run_changes: object) -> Pa
     folder.mkdir(parents=True, exist_ok=True)
     write_json(folder / "run.json", run_document(**run_changes))
     write_json(folder / "verdict.json", verdict)
-    write_json(folder / "lanes.json", lanes_document())
+    write_json(folder / "lanes.json", throughput_document())
     write_lines(folder / "faults.jsonl", journal())
     write_lines(folder / "timeline.jsonl", changes())
     steps = [{"id": "1", "at_s": 6.0, "hold_s": 5.0, "fault": "broker_kill", "target": "random"}]

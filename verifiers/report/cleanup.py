@@ -69,14 +69,14 @@ def _cleaned(run_dir: Path, broker_origin_ns: int) -> Iterator[CleanupSample]:
                 previous = line
 
 
-def cleanup_lane(key: Partition, samples: list[CleanupSample], axis: TimeAxis) -> Drawing:
-    """Return the lane of the log start offset, or of how far each replica has been cleaned."""
+def cleanup_chart(key: Partition, samples: list[CleanupSample], axis: TimeAxis) -> Drawing:
+    """Return the chart of the log start offset, or of how far each replica has been cleaned."""
     shown = [sample for sample in samples if sample.at_s <= axis.to_s]
     top = units.nice_ceiling(max((sample.offset for sample in shown), default=1))
     name = f"{units.visible(key[0])}/{key[1]}"
     is_compacted = any(sample.kind == "cleaned" for sample in samples)
     subject = "cleaner" if is_compacted else "log start"
-    lane = Drawing(
+    chart = Drawing(
         name=units.shortened(f"{subject} of {name}", MAX_NAME_CHARS),
         note="offset cleaned, per replica" if is_compacted else "dots: DeleteRecords",
         height=_HEIGHT,
@@ -88,15 +88,15 @@ def cleanup_lane(key: Partition, samples: list[CleanupSample], axis: TimeAxis) -
             _HEIGHT - _TOP
         )
 
-    lane.fixed += vertical_scale(_TOP, _HEIGHT, units.count(top))
+    chart.fixed += vertical_scale(_TOP, _HEIGHT, units.count(top))
     steps = (sample for sample in shown if sample.kind != "request")
     lines: Mapping[int, list[CleanupSample]] = by_key(steps, lambda sample: sample.broker or 0)
     for place, (broker, line) in enumerate(sorted(lines.items())):
         points = [*map(point, line), (axis.x(axis.to_s), point(line[-1])[1])]
         style = f"copy n{min(place, 3)} w{colour(broker)}" if broker else "line p50"
-        lane.stretched.append(path(style, staircase(points)))
+        chart.stretched.append(path(style, staircase(points)))
     if requests := [point(sample) for sample in shown if sample.kind == "request"]:
-        lane.stretched.append(
+        chart.stretched.append(
             path("watermark request", [f"M{num(x)} {num(y)}h.01" for x, y in requests])
         )
-    return lane
+    return chart

@@ -1,4 +1,4 @@
-"""The hits of request faults and failpoints: their lane, and the one that precedes an anomaly."""
+"""The hits of request faults and failpoints: their chart, and the one that precedes an anomaly."""
 
 from operator import attrgetter
 
@@ -16,13 +16,13 @@ _MAX_TITLES = 500
 _MARK_WIDTH = 2.0
 
 
-def hits_lane(record: RunRecord, axis: TimeAxis) -> Drawing | None:
+def hits_chart(record: RunRecord, axis: TimeAxis) -> Drawing | None:
     """Return a mark for each hit, with one row per node; None if there are no hits."""
     hits = [hit for fault in record.faults for hit in fault.hits]
     by_node = by_key((hit for hit in hits if axis.shows(_at_s(record, hit))), attrgetter("node"))
     if not by_node:
         return None
-    lane = Drawing(
+    chart = Drawing(
         name="hits",
         note=f"{units.count(len(hits))}, one row per node",
         height=max(28.0, 4.0 + 11 * len(by_node)),
@@ -36,10 +36,10 @@ def hits_lane(record: RunRecord, axis: TimeAxis) -> Drawing | None:
             marks[mark] = f"{units.instant(at_s)}: {_name(hit)}"
         kind = f"hit b{colour(node)}"
         if len(hits) <= _MAX_TITLES:
-            lane.stretched += [path(kind, [mark], title) for mark, title in marks.items()]
+            chart.stretched += [path(kind, [mark], title) for mark, title in marks.items()]
         else:
-            lane.stretched.append(path(kind, list(marks), f"hits on node {node}"))
-    return lane
+            chart.stretched.append(path(kind, list(marks), f"hits on node {node}"))
+    return chart
 
 
 def preceding_hit(record: RunRecord, example: ViolationExample) -> str:

@@ -26,7 +26,7 @@ from verifiers.report.svg import (
 )
 
 _SCALE_CHARS = 5
-"""The top of the scale is printed in the line of a lane's name."""
+"""The top of the scale is printed in the line of a chart's name."""
 _HEIGHT = 64.0
 _TOP = 8.0
 _STEPS = (1, 1.5, 2, 3, 4, 6, 8, 10)
@@ -37,10 +37,10 @@ _MAX_PLOTS = 6
 _NARROW = 34.0
 
 
-def log_lane(
+def log_chart(
     key: Partition, replicas: Mapping[int, tuple[LogSample, ...]], axis: TimeAxis
 ) -> Drawing:
-    """Return the lane of each replica's log end offset and high watermark.
+    """Return the chart of each replica's log end offset and high watermark.
 
     A truncation is a drop in the line, labelled with the number of records removed.
     """
@@ -51,7 +51,7 @@ def log_lane(
     ends = [sample.log_end for samples in shown.values() for sample in samples]
     top = units.nice_ceiling(max(ends, default=1), _STEPS)
     name = f"{units.visible(key[0])}/{key[1]}"
-    lane = Drawing(
+    chart = Drawing(
         name=units.shortened(f"log of {name}", MAX_NAME_CHARS - _SCALE_CHARS),
         note="ends; dots: high watermarks",
         height=_HEIGHT + 4,
@@ -61,14 +61,14 @@ def log_lane(
     def y(offset: int) -> float:
         return _HEIGHT + 4 - min(offset, top) / top * (_HEIGHT + 4 - _TOP)
 
-    lane.fixed += vertical_scale(_TOP, _HEIGHT + 4, units.count(top))
+    chart.fixed += vertical_scale(_TOP, _HEIGHT + 4, units.count(top))
     marks_x: list[float] = []
     for place, (broker, samples) in enumerate(shown.items()):
         line = staircase((axis.x(s.at_s), y(s.log_end)) for s in samples)
         # Later lines are thinner, so that overlapping replicas all stay visible.
-        lane.stretched.append(path(f"copy n{min(place, 3)} w{colour(broker)}", line))
+        chart.stretched.append(path(f"copy n{min(place, 3)} w{colour(broker)}", line))
         dots = [f"M{num(axis.x(s.at_s))} {num(y(s.high_watermark))}h.01" for s in samples]
-        lane.stretched.append(path(f"watermark w{colour(broker)}", dots))
+        chart.stretched.append(path(f"watermark w{colour(broker)}", dots))
         for before, after in pairwise(samples):
             if after.log_end < before.log_end:
                 # Replicas often truncate together, so stack labels that would overlap.
@@ -77,8 +77,8 @@ def log_lane(
                 marks_x.append(x)
                 top_y = y(before.log_end)
                 label_y = top_y + row * (_LABEL_ROW if top_y < _HEIGHT / 2 else -_LABEL_ROW)
-                lane.placed.append(_truncation_mark(broker, before, after, axis, label_y))
-    return lane
+                chart.placed.append(_truncation_mark(broker, before, after, axis, label_y))
+    return chart
 
 
 def _truncation_mark(
@@ -182,8 +182,8 @@ def _partition_plot(
         anchored = "tick" if offset == begin else "value"
         parts.append(text(anchored, x(offset), height - 2, units.count(offset)))
     return Markup(  # noqa: S704 - only numbers are interpolated
-        f'<svg class="lane disk" viewBox="0 0 1200 {num(height)}" role="img" aria-label="{{}}">{{}}'
-        "</svg>"
+        f'<svg class="chart disk" viewBox="0 0 1200 {num(height)}" role="img" aria-label="{{}}">'
+        "{}</svg>"
     ).format(f"the log of {name} on each replica, by offset", join(parts))
 
 

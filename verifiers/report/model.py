@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Literal
 
 from harness.core.hit import Hit
-from harness.journals.lanes import TimeBin
 from harness.journals.run_info import ClusterInfo
+from harness.journals.throughput import TimeBin
 from harness.journals.verdict import RULINGS, AnomalyFinding, Report, VerifiedFault
 from verifiers.report import units
 from verifiers.run_folder.app import AppRecord
@@ -172,7 +172,7 @@ class Gap:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Lanes:
+class Throughput:
     """The contents of lanes.json, with the longest gap first."""
 
     bin_s: float
@@ -231,7 +231,7 @@ class RunRecord:
     verified: bool
     faults: tuple[FaultRecord, ...]
     timeline: Mapping[Partition, tuple[Leadership, ...]]
-    lanes: Lanes | None
+    throughput: Throughput | None
     logs: Mapping[Partition, Mapping[int, tuple[LogSample, ...]]]
     pauses: tuple[Pause, ...]
     group: tuple[GroupState, ...]

@@ -1,7 +1,7 @@
 "use strict";
 (() => {
   const data = JSON.parse(document.getElementById("data").textContent);
-  const lanes = document.getElementById("lanes");
+  const charts = document.getElementById("lanes");
   const cursor = document.getElementById("cursor");
   const brush = document.getElementById("brush");
   const readout = document.getElementById("readout");
@@ -12,10 +12,10 @@
   const perUnit = () => (data.to - data.from) / (R - L);
   const timeOf = x => data.from + (v0 + (x - L) * (v1 - v0) / (R - L) - L) * perUnit();
   const drawingX = event => {
-    const frame = lanes.getBoundingClientRect();
+    const frame = charts.getBoundingClientRect();
     return Math.min(R, Math.max(L, (event.clientX - frame.left) * W / frame.width));
   };
-  const pixels = x => x * lanes.getBoundingClientRect().width / W;
+  const pixels = x => x * charts.getBoundingClientRect().width / W;
 
   const fixed = (n, places) => n.toLocaleString("en-US", {minimumFractionDigits: places, maximumFractionDigits: places}).replace("-", "\u2212");
   const instant = t => fixed(t, 3) + THIN + "s";
@@ -44,14 +44,14 @@
 
   function draw() {
     const k = (R - L) / (v1 - v0), X = x => L + (x - v0) * k;
-    for (const g of lanes.querySelectorAll("g.z")) g.setAttribute("transform", `matrix(${k} 0 0 1 ${L - v0 * k} 0)`);
+    for (const g of charts.querySelectorAll("g.z")) g.setAttribute("transform", `matrix(${k} 0 0 1 ${L - v0 * k} 0)`);
     document.getElementById("hatch").setAttribute("patternTransform", `scale(${1 / k} 1) rotate(45)`);
     document.getElementById("dots").setAttribute("patternTransform", `scale(${1 / k} 1) rotate(-45)`);
-    for (const text of lanes.querySelectorAll("text.lab")) placeLabel(text, X);
-    for (const mark of lanes.querySelectorAll("g.mark")) mark.setAttribute("transform", `translate(${X(+mark.dataset.a)} 0)`);
+    for (const text of charts.querySelectorAll("text.lab")) placeLabel(text, X);
+    for (const mark of charts.querySelectorAll("g.mark")) mark.setAttribute("transform", `translate(${X(+mark.dataset.a)} 0)`);
     const [times, places] = ticks(), xs = times.map(t => X(L + (t - data.from) / perUnit()));
-    for (const grid of lanes.querySelectorAll("path.grid")) grid.setAttribute("d", xs.map(x => `M${x.toFixed(1)} 0V${grid.dataset.h}`).join(""));
-    for (const group of lanes.querySelectorAll("g.ticks")) {
+    for (const grid of charts.querySelectorAll("path.grid")) grid.setAttribute("d", xs.map(x => `M${x.toFixed(1)} 0V${grid.dataset.h}`).join(""));
+    for (const group of charts.querySelectorAll("g.ticks")) {
       group.replaceChildren(...times.map((t, n) => {
         const text = document.createElementNS(group.namespaceURI, "text");
         text.setAttribute("class", "tick");
@@ -100,7 +100,7 @@
     draw();
   }
 
-  lanes.addEventListener("mousemove", event => {
+  charts.addEventListener("mousemove", event => {
     const x = drawingX(event);
     point(timeOf(x));
     if (dragFrom === null) return;
@@ -108,13 +108,13 @@
     brush.style.left = pixels(Math.min(x, dragFrom)) + "px";
     brush.style.width = pixels(Math.abs(x - dragFrom)) + "px";
   });
-  lanes.addEventListener("mousedown", event => {
+  charts.addEventListener("mousedown", event => {
     if (event.button !== 0 || event.target.closest("a, summary")) return;
-    const frame = lanes.getBoundingClientRect();
+    const frame = charts.getBoundingClientRect();
     if ((event.clientX - frame.left) * W / frame.width < L) return;
     dragFrom = drawingX(event);
     event.preventDefault();
-    lanes.focus({ preventScroll: true });
+    charts.focus({ preventScroll: true });
   });
   window.addEventListener("mouseup", event => {
     if (dragFrom === null) return;
@@ -125,7 +125,7 @@
     const inDrawing = y => v0 + (y - L) * (v1 - v0) / (R - L);
     show(inDrawing(Math.min(x, start)), inDrawing(Math.max(x, start)));
   });
-  lanes.addEventListener("dblclick", () => show(L, R));
+  charts.addEventListener("dblclick", () => show(L, R));
   document.addEventListener("keydown", event => {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const width = v1 - v0, zoomed = width < R - L - .01;

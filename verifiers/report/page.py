@@ -20,18 +20,18 @@ from verifiers.report import (
     app_sentences,
     app_stages,
     disks,
-    interval_lanes,
+    interval_charts,
     log_plots,
     mirror_sentences,
-    quantity_lanes,
+    quantity_charts,
     recovery_times,
     sentences,
     units,
 )
-from verifiers.report.app_lanes import app_lanes, case_lanes
-from verifiers.report.cleanup import cleanup_lane
+from verifiers.report.app_charts import app_charts, case_charts
+from verifiers.report.cleanup import cleanup_chart
 from verifiers.report.error_table import error_line, error_rows
-from verifiers.report.hits import hits_lane
+from verifiers.report.hits import hits_chart
 from verifiers.report.invariants import invariants_line
 from verifiers.report.model import Partition, RunRecord
 from verifiers.report.record_history import MAX_ROWS, input_history, record_history
@@ -41,7 +41,7 @@ from verifiers.verdict.adequacy.rule import RULES
 
 _HERE = Path(__file__).parent
 _PARTITIONS_FIRST = 4
-_LANES_BUDGET_BYTES = 1_000_000
+_CHARTS_BUDGET_BYTES = 1_000_000
 _EXAMPLES_OPEN = 5
 _MAX_CAUSES = 100
 _DIVERGENCE = "replica-divergence"
@@ -62,7 +62,7 @@ def render(record: RunRecord) -> str:
     )
     axis = axis_of(record)
     partitions = by_impact(record, axis)
-    lanes = _lanes(record, axis, partitions)
+    charts = _charts(record, axis, partitions)
     cards = {
         ruling: [_card(record, name, anomaly) for name, anomaly in record.ruled(ruling)]
         for ruling in RULINGS
@@ -90,7 +90,7 @@ def render(record: RunRecord) -> str:
         missing_evidence=missing_evidence,
         not_checked=sentences.not_checked(record),
         unchecked=sentences.unchecked(record),
-        lanes=lanes,
+        charts=charts,
         **cards,
         shortcoming=sentences.shortcoming,
         # For UNKNOWN, `missing_evidence` already lists them.
@@ -115,7 +115,7 @@ def render(record: RunRecord) -> str:
         style=Markup((_HERE / "page.css").read_text(encoding="utf-8")),  # noqa: S704 - ours
         timing=sentences.timing(record),
         script=Markup((_HERE / "page.js").read_text(encoding="utf-8")),  # noqa: S704 - ours
-        data=_data(record, axis, partitions[: len(lanes["partitions"])]),
+        data=_data(record, axis, partitions[: len(charts["partitions"])]),
     )
 
 
@@ -150,73 +150,76 @@ def axis_of(record: RunRecord) -> TimeAxis:
     for anomaly in record.report.anomalies.values():
         times_ns = (anomaly.first_ns, anomaly.last_ns, *(e.time_ns for e in anomaly.examples))
         times += [at_s for t in times_ns if (at_s := record.at_s(t)) is not None]
-    if record.lanes is not None:
-        busy = [b.t_s for b in record.lanes.bins if b.ok or b.info or b.fail or b.polled]
-        times += [t for at in busy for t in (at, at + record.lanes.bin_s)]
+    if record.throughput is not None:
+        busy = [b.t_s for b in record.throughput.bins if b.ok or b.info or b.fail or b.polled]
+        times += [t for at in busy for t in (at, at + record.throughput.bin_s)]
     if not times:
         times = [span.from_s for spans in record.timeline.values() for span in spans]
     low, high = min(times, default=0.0), max(times, default=1.0)
     return TimeAxis(from_s=low, to_s=max(high, low + 0.001))
 
 
-def _lanes(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[str, Any]:
-    """Return the lanes by page position, and the number of omitted partitions.
+def _charts(record: RunRecord, axis: TimeAxis, order: list[Partition]) -> dict[str, Any]:
+    """Return the charts by page position, and the number of omitted partitions.
 
-    Partitions get lanes in `order` until the size budget is spent. Only the first few are open.
+    Partitions get charts in `order` until the size budget is spent. Only the first few are open.
     """
-    above = [interval_lanes.phases_lane(record, axis)] if record.phases else []
+    above = [interval_charts.phases_chart(record, axis)] if record.phases else []
     if record.script:
-        above.append(interval_lanes.script_lane(record.script, axis))
-    faults = [*interval_lanes.fault_lanes(record, axis), *filter(None, [hits_lane(record, axis)])]
+        above.append(interval_charts.script_chart(record.script, axis))
+    faults = [
+        *interval_charts.fault_charts(record, axis),
+        *filter(None, [hits_chart(record, axis)]),
+    ]
     # A case has its own name for its faults, and shows its failure.
     has_cases = bool(app_checklist.cases(record))
-    above += [*case_lanes(record, axis), *([] if has_cases else faults), *app_lanes(record, axis)]
-    pauses = [interval_lanes.pauses_lane(record.pauses, axis)] if record.pauses else []
+    above += [*case_charts(record, axis), *([] if has_cases else faults), *app_charts(record, axis)]
+    pauses = [interval_charts.pauses_chart(record.pauses, axis)] if record.pauses else []
     above += [] if record.app else pauses
     partitions: list[Markup] = []
-    left = _LANES_BUDGET_BYTES
+    left = _CHARTS_BUDGET_BYTES
     for key in order:
-        lane = _partition_lanes(record, key, axis)
-        if len(lane) > left:
+        chart = _partition_charts(record, key, axis)
+        if len(chart) > left:
             break
-        left -= len(lane)
-        partitions.append(lane)
+        left -= len(chart)
+        partitions.append(chart)
     below = faults * has_cases + pauses * bool(record.app)
-    below += [interval_lanes.group_lane(record.group, axis)] if record.group else []
-    if record.lanes is not None:
+    below += [interval_charts.group_chart(record.group, axis)] if record.group else []
+    if record.throughput is not None:
         below += [
-            quantity_lanes.sends_lane(record.lanes, axis),
-            quantity_lanes.latency_lane(record.lanes, axis),
+            quantity_charts.sends_chart(record.throughput, axis),
+            quantity_charts.latency_chart(record.throughput, axis),
         ]
         if record.app is None or record.report.counts.read:
-            below.append(quantity_lanes.reads_lane(record.lanes, record.phases, axis))
+            below.append(quantity_charts.reads_chart(record.throughput, record.phases, axis))
         if record.lags:
-            below.append(quantity_lanes.lag_lane(record.lags, axis))
+            below.append(quantity_charts.lag_chart(record.lags, axis))
         if sentences.widest_gap(record) is not None:
-            below.append(interval_lanes.gaps_lane(record.lanes.gaps, axis))
+            below.append(interval_charts.gaps_chart(record.throughput.gaps, axis))
     marks = [
-        interval_lanes.anomaly_lane(record, name, anomaly, axis)
+        interval_charts.anomaly_chart(record, name, anomaly, axis)
         for name, anomaly in record.findings
         if name != RESULT
     ]
     return {
-        "scale": quantity_lanes.scale(axis),
-        "above": [lane.markup(axis) for lane in above],
+        "scale": quantity_charts.scale(axis),
+        "above": [chart.markup(axis) for chart in above],
         "partitions": partitions[:_PARTITIONS_FIRST],
         "folded": partitions[_PARTITIONS_FIRST:],
         "left_out": len(order) - len(partitions),
-        "below": [lane.markup(axis) for lane in below],
-        "anomalies": [lane.markup(axis) for lane in marks if lane is not None],
+        "below": [chart.markup(axis) for chart in below],
+        "anomalies": [chart.markup(axis) for chart in marks if chart is not None],
     }
 
 
-def _partition_lanes(record: RunRecord, key: Partition, axis: TimeAxis) -> Markup:
-    lanes = [interval_lanes.partition_lane(key, record.timeline[key], record.min_isr, axis)]
+def _partition_charts(record: RunRecord, key: Partition, axis: TimeAxis) -> Markup:
+    charts = [interval_charts.partition_chart(key, record.timeline[key], record.min_isr, axis)]
     if key in record.logs:
-        lanes.append(log_plots.log_lane(key, record.logs[key], axis))
+        charts.append(log_plots.log_chart(key, record.logs[key], axis))
     if key in record.cleanup:
-        lanes.append(cleanup_lane(key, record.cleanup[key], axis))
-    return Markup().join(lane.markup(axis) for lane in lanes)
+        charts.append(cleanup_chart(key, record.cleanup[key], axis))
+    return Markup().join(chart.markup(axis) for chart in charts)
 
 
 def by_impact(record: RunRecord, axis: TimeAxis) -> list[Partition]:
@@ -278,7 +281,7 @@ def _card(record: RunRecord, name: str, anomaly: AnomalyFinding) -> dict[str, An
         "first": first,
         "rest": rest,
         "rows": app_checklist.example_rows(record, anomaly) if name == RESULT else [],
-        "anchor": interval_lanes.card_anchor(record, name, anomaly),
+        "anchor": interval_charts.card_anchor(record, name, anomaly),
         "defects": list(defects.values()) if anomaly.forbidden else [],
         "possible": [each for each in record.report.possible_defects if each.anomaly == name],
         "upgrades": sentences.client_upgrades(record, name),
@@ -312,7 +315,7 @@ def _pretty(document: object) -> str:
 
 def _data(record: RunRecord, axis: TimeAxis, shown: list[Partition]) -> Markup:
     """Return the data for the page's script, as JSON that cannot end its script element."""
-    lanes = record.lanes
+    throughput = record.throughput
     document = {
         "left": LEFT,
         "right": RIGHT,
@@ -329,10 +332,10 @@ def _data(record: RunRecord, axis: TimeAxis, shown: list[Partition]) -> Markup:
             for fault in record.faults
             if fault.from_s is not None
         ],
-        "bin": lanes.bin_s if lanes else 0,
+        "bin": throughput.bin_s if throughput else 0,
         "bins": [
             [round(b.t_s, 3), b.ok, b.info, b.fail, b.p50_ms, b.p99_ms, b.polled]
-            for b in (lanes.bins if lanes else ())
+            for b in (throughput.bins if throughput else ())
         ],
         "partitions": [
             [

@@ -15,25 +15,25 @@ from harness.journals.app import APP_EVENTS
 from harness.journals.claim import CLAIM
 from harness.journals.effective_config import effective_config_files, read_effective_config
 from harness.journals.faults import FAULT_EVENTS, RecordedFault, combined
-from harness.journals.lanes import LANES
 from harness.journals.plan import PLAN, read_plan_document
 from harness.journals.run_dir import read_object
 from harness.journals.run_info import RunInfo, salvage_info
 from harness.journals.samples import SAMPLES
+from harness.journals.throughput import THROUGHPUT
 from harness.journals.timeline import TIMELINE
 from harness.journals.verdict import VERDICT, AnomalyFinding, Report, VerifiedFault
-from verifiers.report import lane_reading, log_lines
+from verifiers.report import chart_reading, log_lines
 from verifiers.report.cleanup import read_cleanup
 from verifiers.report.lag_reading import lags
 from verifiers.report.model import (
     ClaimRecord,
     FaultRecord,
     Gap,
-    Lanes,
     Leadership,
     Partition,
     Phase,
     RunRecord,
+    Throughput,
 )
 from verifiers.report.units import visible
 from verifiers.run_folder.app import AppRecord
@@ -94,13 +94,13 @@ def read_record(run_dir: Path, *, report: Report | None = None) -> RunRecord:
         verified=verified,
         faults=faults,
         timeline=timeline,
-        lanes=_lanes(run_dir, origin_ns, missing),
-        logs=lane_reading.logs(samples, origin_ns),
-        pauses=lane_reading.pauses(run_dir, origin_ns),
-        group=lane_reading.group(run_dir, origin_ns),
+        throughput=_throughput(run_dir, origin_ns, missing),
+        logs=chart_reading.logs(samples, origin_ns),
+        pauses=chart_reading.pauses(run_dir, origin_ns),
+        group=chart_reading.group(run_dir, origin_ns),
         lags=lags(run_dir, run, samples, origin_ns, until_s=final_s),
         logged=log_lines.around(run_dir, samples, origin_ns, faults, timeline),
-        script=lane_reading.script(run_dir, origin_ns),
+        script=chart_reading.script(run_dir, origin_ns),
         cleanup=read_cleanup(run_dir, run, origin_ns, clock_offset_ns),
         effective=_effective(run_dir),
         given=_given(run_dir),
@@ -232,18 +232,18 @@ def _timeline(
     return timeline
 
 
-def _lanes(run_dir: Path, origin_ns: int, missing: list[str]) -> Lanes | None:
+def _throughput(run_dir: Path, origin_ns: int, missing: list[str]) -> Throughput | None:
     try:
-        lanes = LANES.read(run_dir)
+        throughput = THROUGHPUT.read(run_dir)
     except HistoryUnreadable as error:
         missing.append(str(error))
         return None
-    if lanes is None:
-        missing.append("lanes.json: there are no lanes of throughput, latency and unavailability.")
+    if throughput is None:
+        missing.append("lanes.json: there are no charts of throughput, latency and unavailability.")
         return None
     # Both origins are on the same monotonic clock.
-    shift = (lanes.origin_ns - origin_ns) / 1e9
-    bins = [row._replace(t_s=row.t_s + shift) for row in lanes.rows]
+    shift = (throughput.origin_ns - origin_ns) / 1e9
+    bins = [row._replace(t_s=row.t_s + shift) for row in throughput.rows]
     gaps = [
         Gap(
             topic=_shown(gap.topic),
@@ -251,10 +251,10 @@ def _lanes(run_dir: Path, origin_ns: int, missing: list[str]) -> Lanes | None:
             from_s=(gap.gap_from_ns - origin_ns) / 1e9,
             to_s=(gap.gap_to_ns - origin_ns) / 1e9,
         )
-        for gap in lanes.partitions
+        for gap in throughput.partitions
     ]
-    return Lanes(
-        bin_s=lanes.bin_ns / 1e9 or 1.0,
+    return Throughput(
+        bin_s=throughput.bin_ns / 1e9 or 1.0,
         bins=tuple(sorted(bins, key=attrgetter("t_s"))),
         gaps=tuple(sorted(gaps, key=lambda gap: -gap.width_s)),
     )

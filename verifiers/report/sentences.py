@@ -523,10 +523,10 @@ def called(step: object) -> str:
 def widest_gap(record: RunRecord) -> Gap | None:
     """Return the longest interval without an acknowledgement, unless it is too short to matter."""
     is_feed = record.app is not None and record.app.spec.input == FEED
-    if record.lanes is None or not record.lanes.gaps or is_feed:
+    if record.throughput is None or not record.throughput.gaps or is_feed:
         return None
-    widest = record.lanes.gaps[0]
-    return widest if widest.width_s >= max(2 * record.lanes.bin_s, _SHORTEST_GAP_S) else None
+    widest = record.throughput.gaps[0]
+    return widest if widest.width_s >= max(2 * record.throughput.bin_s, _SHORTEST_GAP_S) else None
 
 
 def liveness_line(record: RunRecord) -> str:

@@ -1,4 +1,4 @@
-"""SVG elements for lanes that share one time axis.
+"""SVG elements for charts that share one time axis.
 
 The layout is complete without scripts. On zoom, page.js stretches the groups of class `z` and
 repositions the texts of class `lab` by the same rule as `Label.markup`.
@@ -15,7 +15,7 @@ from verifiers.report import units
 WIDTH = 1200
 LEFT = 176
 RIGHT = 1188
-"""The plot's edges, in SVG units. Lane names are to the left of it."""
+"""The plot's edges, in SVG units. Chart names are to the left of it."""
 
 MAX_NAME_CHARS = 22
 
@@ -25,7 +25,7 @@ CHAR_WIDTH = 6.4
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TimeAxis:
-    """The time axis of all lanes, in seconds since the start of the load."""
+    """The time axis of all charts, in seconds since the start of the load."""
 
     from_s: float
     to_s: float
@@ -44,7 +44,7 @@ class TimeAxis:
         return round_steps(self.from_s, self.to_s, most=12)
 
     def grid(self, height: float) -> Markup:
-        """Return faint lines through a lane at the ticks."""
+        """Return faint lines through a chart at the ticks."""
         lines = "".join(f"M{num(self.x(t))} 0V{num(height)}" for t in self.ticks())
         return Markup('<path class="grid" data-h="{}" d="{}"/>').format(num(height), lines)
 
@@ -59,7 +59,7 @@ def round_steps(low: float, high: float, *, most: int) -> list[float]:
 
 @dataclass(slots=True, kw_only=True)
 class Drawing:
-    """A lane under construction, labelled with its name and a smaller note.
+    """A chart under construction, labelled with its name and a smaller note.
 
     Attributes:
         described: the accessible name.
@@ -82,7 +82,7 @@ class Drawing:
             head += text("note", 0, 24, self.note)
         height = num(self.height)
         return Markup(  # noqa: S704 - only numbers are interpolated
-            f'<svg class="lane" viewBox="0 0 {WIDTH} {height}" role="img" aria-label="{{}}">'
+            f'<svg class="chart" viewBox="0 0 {WIDTH} {height}" role="img" aria-label="{{}}">'
             f'<rect class="track" x="{LEFT}" y="0" width="{RIGHT - LEFT}" height="{height}"/>{{}}'
             '<g clip-path="url(#plot)"><g class="z">{}</g>{}</g></svg>'
         ).format(
@@ -131,7 +131,7 @@ def staircase(points: Iterable[tuple[float, float]]) -> list[str]:
 
 
 def vertical_scale(top: float, bottom: float, most: str) -> list[Markup]:
-    """Return the lines and the numbers of a lane from 0 at its bottom up to `most`."""
+    """Return the lines and the numbers of a chart from 0 at its bottom up to `most`."""
     scale = []
     for y, content in ((top, most), (bottom, "0")):
         scale.append(level("rule", y))

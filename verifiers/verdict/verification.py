@@ -158,7 +158,7 @@ class Verification:
             # Checking every record of a short history takes less time than comparing digests.
             digest_first = not self.context.exact and rows >= FEW_ROWS
             # These small jobs spend most of their time in planning, so they run in the background.
-            with ThreadPoolExecutor(1, "lanes") as background:
+            with ThreadPoolExecutor(1, "throughput") as background:
                 comparison_future = background.submit(self._compare)
                 throughput_future = background.submit(self._throughputs, history)
                 txns_future = background.submit(self._unknown_txns, history)
@@ -374,13 +374,18 @@ class Verification:
         distribute(parts, members, "replicas/batches", BATCH_SCHEMA)
 
     def _report(
-        self, member: JobRun, results: "_Results", lanes: Throughput, sends: Sends, txns: Unknown
+        self,
+        member: JobRun,
+        results: "_Results",
+        throughput: Throughput,
+        sends: Sends,
+        txns: Unknown,
     ) -> Report:
         run, loaded = member.run, self.members[member]
         found = results.found[member.number]
         counted = results.counted[member.number]
-        counts = replace(lanes.counts, final=sum(read.rows for read in counted.final.values()))
-        lanes.write(run.path)
+        counts = replace(throughput.counts, final=sum(read.rows for read in counted.final.values()))
+        throughput.write(run.path)
         self.context.progress(
             f"Checked {counts.sends:,} sends, {counts.read:,} reads and "
             f"{counts.final:,} final reads."
@@ -390,7 +395,9 @@ class Verification:
         loss_causes = counted_causes(loaded.timeline.rows["loss_causes"], lost_by_cause_id)
         events = loaded.events
         events.sends = sends
-        felt = effects(events, _latencies(lanes), {fault.id: fault.proven for fault in run.faults})
+        felt = effects(
+            events, _latencies(throughput), {fault.id: fault.proven for fault in run.faults}
+        )
         # Without a timeline, a fault that shows no effect proves nothing.
         known = felt if events.timeline.states else {}
         evidence = RunEvidence(
@@ -451,7 +458,7 @@ class Verification:
                 run.info.available_within_s,
                 loaded.timeline.document,
                 found.counts,
-                lanes.widest_gap,
+                throughput.widest_gap,
                 findings,
             )
             decided = replace(
@@ -464,7 +471,8 @@ class Verification:
                 app=with_cases(results.features[APPLICATION].app[member.number], run, findings)
                 if run.app
                 else {},
-                liveness=liveness | {"outages": lanes.outages_during(by_decision(run.journal))},
+                liveness=liveness
+                | {"outages": throughput.outages_during(by_decision(run.journal))},
             )
             return with_every_failure(decided, run.path)
 
@@ -492,10 +500,10 @@ class _Results:
     features: Mapping[str, FeatureFrames]
 
 
-def _latencies(lanes: Throughput) -> list[Latency]:
+def _latencies(throughput: Throughput) -> list[Latency]:
     return [
-        Latency(at_ns=lanes.origin_ns + round(row.t_s * 1e9), p99_s=row.p99_ms / 1000)
-        for row in lanes.rows
+        Latency(at_ns=throughput.origin_ns + round(row.t_s * 1e9), p99_s=row.p99_ms / 1000)
+        for row in throughput.rows
         if row.p99_ms is not None
     ]
 

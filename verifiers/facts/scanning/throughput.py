@@ -23,8 +23,8 @@ from pyspark.sql.types import StructType
 
 from harness.core.support.grouping import by_key
 from harness.journals.faults import RecordedFault
-from harness.journals.lanes import LaneData, PartitionGap, TimeBin, write_lanes
 from harness.journals.run_info import RunInfo
+from harness.journals.throughput import PartitionGap, ThroughputData, TimeBin, write_throughput
 from harness.journals.verdict import Counts
 from harness.journals.verdict_sections import (
     LongestGap,
@@ -58,7 +58,7 @@ _SENT = StructType([SEND_SCHEMA[name] for name in COLUMNS])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Throughput(LaneData):
+class Throughput(ThroughputData):
     """Sends and reads over time, and their totals without the final read."""
 
     counts: Counts
@@ -108,7 +108,7 @@ class Throughput(LaneData):
 
     def write(self, run_dir: Path) -> None:
         """Write lanes.json into the run's folder, atomically."""
-        write_lanes(run_dir, self)
+        write_throughput(run_dir, self)
 
 
 def _length_ns(gap: PartitionGap) -> int:

@@ -158,7 +158,7 @@ def test_junit_fails_with_the_forbidden_count_and_logs_the_permitted_one(folder)
     assert case.system_out.startswith("Permitted by the contract: 422 records")
 
 
-def test_the_page_has_a_card_and_a_lane_for_each_ruling(folder):
+def test_the_page_has_a_card_and_a_chart_for_each_ruling(folder):
     write_report(folder)
     page = (folder / "report.html").read_text()
 

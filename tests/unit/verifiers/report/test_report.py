@@ -134,8 +134,8 @@ def test_missing_parts_are_marked_as_missing(tmp_path: Path) -> None:
 def test_every_change_of_leader_is_drawn_in_the_colour_of_its_broker(tmp_path: Path) -> None:
     tree = tree_of(page_of(fixture.valid(tmp_path)))
 
-    lane = next(s for s in tree.iter("svg") if s.get("aria-label", "").endswith("orders/0"))
-    runs = {p.get("class"): p.get("d", "").count("M") for p in lane.iter("path")}
+    chart = next(s for s in tree.iter("svg") if s.get("aria-label", "").endswith("orders/0"))
+    runs = {p.get("class"): p.get("d", "").count("M") for p in chart.iter("path")}
 
     assert (runs["b1"], runs["b2"], runs["b3"]) == (1, 2, 1)
 
@@ -143,8 +143,8 @@ def test_every_change_of_leader_is_drawn_in_the_colour_of_its_broker(tmp_path: P
 def test_a_partition_whose_leader_never_changed_is_drawn_from_end_to_end(tmp_path: Path) -> None:
     tree = tree_of(page_of(fixture.valid(tmp_path)))
 
-    lane = next(s for s in tree.iter("svg") if s.get("aria-label", "").endswith("orders/2"))
-    leader = next(p for p in lane.iter("path") if p.get("class") == "b3")
+    chart = next(s for s in tree.iter("svg") if s.get("aria-label", "").endswith("orders/2"))
+    leader = next(p for p in chart.iter("path") if p.get("class") == "b3")
 
     assert leader.get("d") == "M176 0h1012v15h-1012z"
 
@@ -188,7 +188,7 @@ def test_hostile_text_neither_escapes_into_markup_nor_breaks_the_files(tmp_path:
 
 def test_the_page_of_an_hour_with_many_faults_stays_below_two_megabytes(tmp_path: Path) -> None:
     folder = fixture.invalid(tmp_path)
-    fixture.write_json(folder / "lanes.json", fixture.lanes_document(3600, 2000))
+    fixture.write_json(folder / "lanes.json", fixture.throughput_document(3600, 2000))
     faults, changes = [], []
     for n in range(180):
         start = 10.0 + 19.5 * n
@@ -272,18 +272,20 @@ def test_a_burst_is_clipped_and_labelled_with_its_rate(
     tmp_path: Path,
 ) -> None:
     folder = fixture.valid(tmp_path)
-    lanes = fixture.lanes_document()
-    burst = next(row for row in lanes["rows"] if row[0] >= 7.4)
+    throughput = fixture.throughput_document()
+    burst = next(row for row in throughput["rows"] if row[0] >= 7.4)
     burst[1] = 1240
-    fixture.write_json(folder / "lanes.json", lanes)
+    fixture.write_json(folder / "lanes.json", throughput)
 
     tree = tree_of(page_of(folder))
 
-    lane = next(s for s in tree.iter("svg") if s.get("aria-label") == "completed sends per second")
-    texts = ["".join(text.itertext()).replace("\u202f", " ") for text in lane.iter("text")]
+    chart = next(s for s in tree.iter("svg") if s.get("aria-label") == "completed sends per second")
+    texts = ["".join(text.itertext()).replace("\u202f", " ") for text in chart.iter("text")]
     assert "1,000/s" in texts
     assert any(text.endswith("/s, clipped") for text in texts)
-    assert [p.get("d", "").count("M") for p in lane.iter("path") if p.get("class") == "over"] == [1]
+    assert [p.get("d", "").count("M") for p in chart.iter("path") if p.get("class") == "over"] == [
+        1
+    ]
 
 
 def test_the_worst_anomaly_comes_first(tmp_path: Path) -> None:

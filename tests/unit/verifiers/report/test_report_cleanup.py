@@ -1,4 +1,4 @@
-"""The report's lanes of the log start offset and of the cleaner, and the history of a key."""
+"""The report's charts of the log start offset and of the cleaner, and the history of a key."""
 
 import json
 
@@ -9,7 +9,7 @@ from harness.journals.verdict import ViolationExample
 from tests.spark.ops import Rec, ok, poll
 from tests.spark.removal_runs import compacted, updates
 from tests.spark.story import Story
-from verifiers.report.cleanup import cleanup_lane, read_cleanup
+from verifiers.report.cleanup import cleanup_chart, read_cleanup
 from verifiers.report.record_history import record_history
 from verifiers.report.record_reading import read_record
 from verifiers.report.svg import TimeAxis
@@ -19,7 +19,7 @@ AXIS = TimeAxis(from_s=0, to_s=10)
 PARTITION = ("my-orders", 2)
 
 
-def test_the_log_start_lane_has_each_change_and_each_confirmed_request(tmp_path):
+def test_the_log_start_chart_has_each_change_and_each_confirmed_request(tmp_path):
     events = [
         ("leader", 0),
         ("leader", 0),
@@ -47,7 +47,7 @@ def test_the_log_start_lane_has_each_change_and_each_confirmed_request(tmp_path)
         ("request", 3, 7),
         ("log start", 4, 7),
     ]
-    assert "watermark request" in cleanup_lane(PARTITION, samples, AXIS).markup(AXIS)
+    assert "watermark request" in cleanup_chart(PARTITION, samples, AXIS).markup(AXIS)
 
 
 def test_the_cleaners_progress_comes_from_each_brokers_log(tmp_path):
@@ -62,7 +62,7 @@ def test_the_cleaners_progress_comes_from_each_brokers_log(tmp_path):
     (sample,) = read_cleanup(tmp_path, RunInfo(topics=(topic,)), 0, 60 * S)[PARTITION]
 
     assert (sample.broker, sample.at_s, sample.offset) == (3, 4.5, 317)
-    assert "cleaner of my-orders/2" in cleanup_lane(PARTITION, [sample], AXIS).markup(AXIS)
+    assert "cleaner of my-orders/2" in cleanup_chart(PARTITION, [sample], AXIS).markup(AXIS)
 
 
 def test_the_history_of_a_violation_has_the_other_records_of_its_key(tmp_path):

@@ -86,7 +86,7 @@ def test_any_two_brokers_can_be_assigned_to_members(vision: str) -> None:
 
 
 def test_a_number_on_a_broker_is_legible() -> None:
-    grounds, inks = colours(r"\.b"), colours(r"\.lane \.lab\.on")
+    grounds, inks = colours(r"\.b"), colours(r"\.chart \.lab\.on")
 
     contrasts = []
     for ground, ink in zip(grounds, inks, strict=True):

@@ -1,4 +1,4 @@
-"""The lane of hits, and the hit that the report names next to an anomaly."""
+"""The chart of hits, and the hit that the report names next to an anomaly."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from harness.core.hit import Hit, hit_details
 from harness.journals.verdict import ViolationExample
 from tests.unit import report_fixture as fixture
 from verifiers.report import write_report
-from verifiers.report.hits import hits_lane, preceding_hit
+from verifiers.report.hits import hits_chart, preceding_hit
 from verifiers.report.record_reading import read_record
 from verifiers.report.svg import TimeAxis
 
@@ -52,17 +52,17 @@ def test_a_send_that_stalled_names_the_hit_at_its_start(tmp_path):
 def test_each_hit_is_a_mark_in_the_row_of_its_node(tmp_path):
     record = read_record(run_with(tmp_path, held(7, "<b>"), held(8, "a"), held(9, "b", node=1)))
 
-    lane = hits_lane(record, AXIS).markup(AXIS)
+    chart = hits_chart(record, AXIS).markup(AXIS)
 
-    assert (lane.count('"hit b1"'), lane.count('"hit b2"')) == (1, 2)
-    assert "held EndTxn request of &lt;b&gt; on node 2" in lane
+    assert (chart.count('"hit b1"'), chart.count('"hit b2"')) == (1, 2)
+    assert "held EndTxn request of &lt;b&gt; on node 2" in chart
 
 
-def test_thousands_of_hits_keep_the_lane_small(tmp_path):
+def test_thousands_of_hits_keep_the_chart_small(tmp_path):
     record = read_record(run_with(tmp_path, *(held(6 + n / 400, "a") for n in range(5000))))
 
-    assert len(hits_lane(record, AXIS).markup(AXIS)) < 100_000
+    assert len(hits_chart(record, AXIS).markup(AXIS)) < 100_000
 
 
-def test_a_run_without_hits_has_no_lane(tmp_path):
-    assert hits_lane(read_record(fixture.valid(tmp_path)), AXIS) is None
+def test_a_run_without_hits_has_no_chart(tmp_path):
+    assert hits_chart(read_record(fixture.valid(tmp_path)), AXIS) is None

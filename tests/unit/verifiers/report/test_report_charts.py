@@ -10,10 +10,10 @@ import pytest
 from tests.unit import report_fixture as fixture
 from verifiers.report import log_plots as log_pictures
 from verifiers.report import record_reading
-from verifiers.report.interval_lanes import group_lane, pauses_lane, script_lane
+from verifiers.report.interval_charts import group_chart, pauses_chart, script_chart
 from verifiers.report.model import LogSample, Phase, RunRecord, ScriptStep
 from verifiers.report.page import axis_of
-from verifiers.report.quantity_lanes import lag_lane
+from verifiers.report.quantity_charts import lag_chart
 from verifiers.report.svg import TimeAxis
 
 AXIS = TimeAxis(from_s=0.0, to_s=56.0)
@@ -39,7 +39,7 @@ def test_copies_are_read_by_partition_and_broker(record: RunRecord) -> None:
 
 
 def test_a_truncation_is_shown_with_its_record_count(record: RunRecord) -> None:
-    drawn = log_pictures.log_lane(("orders", 0), record.logs["orders", 0], AXIS).markup(AXIS)
+    drawn = log_pictures.log_chart(("orders", 0), record.logs["orders", 0], AXIS).markup(AXIS)
 
     assert drawn.count("mark cut") == 1
     assert "−80" in drawn
@@ -50,7 +50,7 @@ def test_pauses_are_those_of_the_nodes_by_the_machines_clock(record: RunRecord) 
     assert [pause.node for pause in record.pauses] == [1, 2, 3]
     assert [pause.to_s for pause in record.pauses] == pytest.approx([13.5, 14.5, 15.5])
     assert record.pauses[2].to_s - record.pauses[2].from_s == pytest.approx(0.1205)
-    assert "longest 120" in pauses_lane(record.pauses, AXIS).markup(AXIS)
+    assert "longest 120" in pauses_chart(record.pauses, AXIS).markup(AXIS)
 
 
 def test_a_group_is_drawn_by_its_states_and_its_members(record: RunRecord) -> None:
@@ -59,7 +59,7 @@ def test_a_group_is_drawn_by_its_states_and_its_members(record: RunRecord) -> No
         (20.0, 25.0, "PREPARING_REBALANCING"),
         (25.0, float("inf"), "STABLE"),
     ]
-    drawn = group_lane(record.group, AXIS).markup(AXIS)
+    drawn = group_chart(record.group, AXIS).markup(AXIS)
     assert "preparing rebalancing" in drawn
     assert "member-0: 0, 1" in drawn
     assert "member-1: 1" in drawn
@@ -73,7 +73,7 @@ def test_consumer_lag_is_the_distance_to_the_high_watermarks(
     # At 10 s it has read 51 of 100 and all of the other; at 30 s it lacks what came after 25 s.
     assert lag.reader == "client 100"
     assert lag.records == ((10.0, 49), (20.0, 0), (30.0, 30))
-    assert "client 100" in lag_lane(record.lags, AXIS).markup(AXIS)
+    assert "client 100" in lag_chart(record.lags, AXIS).markup(AXIS)
 
 
 def test_of_very_many_records_the_lag_is_not_worked_out(
@@ -126,7 +126,7 @@ def test_a_claims_script_is_shown_on_the_time_axis(tmp_path: Path) -> None:
         ("wait", 5.0, 9.0, "waited for A to lead, timed out"),
         ("fact", 9.0, 9.0, "seconds: 4.2"),
     ]
-    assert "A to lead" in script_lane(script, AXIS).markup(AXIS)
+    assert "A to lead" in script_chart(script, AXIS).markup(AXIS)
 
 
 def test_labels_before_a_step_have_enough_room() -> None:
@@ -138,7 +138,7 @@ def test_labels_before_a_step_have_enough_room() -> None:
         for at_s in (9.6, 9.7)
     ]
 
-    drawn = script_lane(tuple(late), axis).markup(axis)
+    drawn = script_chart(tuple(late), axis).markup(axis)
 
     rows = re.findall(r'class="lab pre[^"]*" x="[^"]*" y="([^"]*)"', drawn)
     assert len(rows) == len(set(rows)) == 2

@@ -1,4 +1,4 @@
-"""The report's time scale and its lanes of quantities: sends, reads, lag and latency."""
+"""The report's time scale and its charts of quantities: sends, reads, lag and latency."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from markupsafe import Markup
 
 from harness.core.support.grouping import by_key
-from harness.journals.lanes import TimeBin
+from harness.journals.throughput import TimeBin
 from verifiers.report import units
-from verifiers.report.model import Lag, Lanes, Phase
+from verifiers.report.model import Lag, Phase, Throughput
 from verifiers.report.svg import (
     LEFT,
     RIGHT,
@@ -43,7 +43,7 @@ _PERCENTILES: tuple[tuple[str, Callable[[TimeBin], float | None]], ...] = (
 
 
 def scale(axis: TimeAxis) -> Markup:
-    """Return the lane with the time axis's tick labels."""
+    """Return the chart with the time axis's tick labels."""
     texts = [
         text("tick", axis.x(tick), 13, f"{tick:,g}".replace("-", "−"))
         for tick in axis.ticks()
@@ -51,53 +51,53 @@ def scale(axis: TimeAxis) -> Markup:
         if LEFT + 4 <= axis.x(tick) <= RIGHT - 12
     ]
     return Markup(
-        '<svg class="lane scale" viewBox="0 0 1200 18" aria-hidden="true">'
+        '<svg class="chart scale" viewBox="0 0 1200 18" aria-hidden="true">'
         '<text class="note" x="0" y="13">seconds since load start</text>'
         '<g class="ticks">{}</g></svg>'
     ).format(join(texts))
 
 
-def sends_lane(lanes: Lanes, axis: TimeAxis) -> Drawing:
+def sends_chart(throughput: Throughput, axis: TimeAxis) -> Drawing:
     """Return the completed sends per second, stacked by outcome."""
-    width_s, columns = _columns(lanes, axis)
+    width_s, columns = _columns(throughput, axis)
     totals = [(b.t_s, b.ok + b.info + b.fail) for b in columns]
-    lane, most = _quantity("sends", _HEIGHT, totals, width_s, "completed sends per second")
+    chart, most = _quantity("sends", _HEIGHT, totals, width_s, "completed sends per second")
     stacks = [(b.t_s, 0, b.ok, b.ok + b.info, b.ok + b.info + b.fail) for b in columns]
     for place, kind in enumerate(("ok", "info", "fail"), 1):
         heights = [(stack[0], stack[place], stack[place + 1]) for stack in stacks]
-        lane.stretched.append(path(f"sends {kind}", _area(heights, width_s, axis, most, _HEIGHT)))
-    _mark_clipped(lane, totals, width_s, most, axis)
+        chart.stretched.append(path(f"sends {kind}", _area(heights, width_s, axis, most, _HEIGHT)))
+    _mark_clipped(chart, totals, width_s, most, axis)
     for row, (kind, word) in enumerate((("fail", "failed"), ("info", "unknown"), ("ok", "acked"))):
         swatch = Markup('<rect class="sends {}" x="0" y="{}" width="12" height="10"/>')
-        lane.fixed.append(swatch.format(kind, 22 + 15 * row))
-        lane.fixed.append(text("key", 18, 31 + 15 * row, word))
-    return lane
+        chart.fixed.append(swatch.format(kind, 22 + 15 * row))
+        chart.fixed.append(text("key", 18, 31 + 15 * row, word))
+    return chart
 
 
-def reads_lane(lanes: Lanes, phases: Sequence[Phase], axis: TimeAxis) -> Drawing:
+def reads_chart(throughput: Throughput, phases: Sequence[Phase], axis: TimeAxis) -> Drawing:
     """Return the records polled per second. The scale ignores the unthrottled final read."""
-    width_s, columns = _columns(lanes, axis)
+    width_s, columns = _columns(throughput, axis)
     final_s = min((p.from_s for p in phases if p.name == "final"), default=math.inf)
     # The column in which the final reads begin is left out.
     polled = [(b.t_s, b.polled) for b in columns]
     before = [(t, number) for t, number in polled if t + width_s <= final_s]
     scaled = before if any(number for _, number in before) else polled
-    lane, most = _quantity("reads", 44, scaled, width_s, "records polled per second")
+    chart, most = _quantity("reads", 44, scaled, width_s, "records polled per second")
     if any(number > most for t, number in polled if t + width_s > final_s):
-        lane.note = "off scale at the end"
+        chart.note = "off scale at the end"
     heights = [(t, 0, number) for t, number in polled]
-    lane.stretched.append(path("reads", _area(heights, width_s, axis, most, 44)))
-    _mark_clipped(lane, scaled, width_s, most, axis)
-    return lane
+    chart.stretched.append(path("reads", _area(heights, width_s, axis, most, 44)))
+    _mark_clipped(chart, scaled, width_s, most, axis)
+    return chart
 
 
-def lag_lane(lags: Sequence[Lag], axis: TimeAxis) -> Drawing:
+def lag_chart(lags: Sequence[Lag], axis: TimeAxis) -> Drawing:
     """Return how many records each reader was behind the high watermarks."""
     shown = sorted(lags, key=lambda lag: -max((n for _, n in lag.records), default=0))
     drawn, left_out = shown[: len(_LINES)], shown[len(_LINES) :]
     most = max((n for lag in drawn for at_s, n in lag.records if axis.shows(at_s)), default=0)
     top = units.nice_ceiling(most)
-    lane = Drawing(
+    chart = Drawing(
         name="lag",
         note="" if not left_out else f"{len(left_out)} more with less lag",
         height=_HEIGHT + 4,
@@ -108,27 +108,27 @@ def lag_lane(lags: Sequence[Lag], axis: TimeAxis) -> Drawing:
     def y(records: int) -> float:
         return bottom - min(records, top) / top * (bottom - _TOP)
 
-    lane.fixed += vertical_scale(_TOP, bottom, units.count(top))
+    chart.fixed += vertical_scale(_TOP, bottom, units.count(top))
     for row, (kind, lag) in enumerate(zip(_LINES, drawn, strict=False)):
         points = ((axis.x(at_s), y(n)) for at_s, n in lag.records if axis.shows(at_s))
-        lane.stretched.append(path(f"line {kind}", staircase(points)))
+        chart.stretched.append(path(f"line {kind}", staircase(points)))
         where = (40 if left_out else 31) + 15 * row
-        lane.fixed.append(path(f"line {kind}", [f"M0 {where - 4}H24"]))
-        lane.fixed.append(text("key", 32, where, lag.reader))
-    return lane
+        chart.fixed.append(path(f"line {kind}", [f"M0 {where - 4}H24"]))
+        chart.fixed.append(text("key", 32, where, lag.reader))
+    return chart
 
 
-def latency_lane(lanes: Lanes, axis: TimeAxis) -> Drawing:
+def latency_chart(throughput: Throughput, axis: TimeAxis) -> Drawing:
     """Return three percentiles of the latency of acknowledged sends, on a logarithmic scale."""
     latencies = [
         v
-        for b in lanes.bins
+        for b in throughput.bins
         for v in (b.p50_ms, b.p95_ms, b.p99_ms)
         if v is not None and v > 0 and axis.shows(b.t_s)
     ]
     low = math.floor(math.log10(min(latencies, default=1.0)))
     high = max(low + 1, math.ceil(math.log10(max(latencies, default=10.0))))
-    lane = Drawing(name="latency", height=_HEIGHT + 12, described="latency percentiles")
+    chart = Drawing(name="latency", height=_HEIGHT + 12, described="latency percentiles")
     bottom = _HEIGHT + 8.0
 
     def y(value: float) -> float:
@@ -137,23 +137,23 @@ def latency_lane(lanes: Lanes, axis: TimeAxis) -> Drawing:
 
     for decade in range(low, high + 1):
         place = y(10.0**decade)
-        lane.fixed.append(level("rule", place))
+        chart.fixed.append(level("rule", place))
         # The numbers of many decades would overlap.
         if (decade - low) % math.ceil((high - low + 1) / 5) == 0:
             value = units.milliseconds(10.0**decade)
-            lane.fixed.append(text("value", LEFT - 4, min(bottom, place + 3.5), value))
+            chart.fixed.append(text("value", LEFT - 4, min(bottom, place + 3.5), value))
     for row, (name, pick) in enumerate(_PERCENTILES):
-        lane.stretched.append(path(f"line {name}", _steps(lanes, pick, axis, y)))
+        chart.stretched.append(path(f"line {name}", _steps(throughput, pick, axis, y)))
         where = 31 + 15 * row
-        lane.fixed.append(path(f"line {name}", [f"M0 {where - 4}H24"]))
-        lane.fixed.append(text("key", 32, where, name))
-    return lane
+        chart.fixed.append(path(f"line {name}", [f"M0 {where - 4}H24"]))
+        chart.fixed.append(text("key", 32, where, name))
+    return chart
 
 
 def _quantity(
     name: str, height: float, heights: _Heights, width_s: float, described: str
 ) -> tuple[Drawing, float]:
-    """Return a lane with its scale, and the operation count of a full-height column.
+    """Return a chart with its scale, and the operation count of a full-height column.
 
     After an outage, pending operations complete in one burst. The scale follows the median column,
     so such bursts are clipped and the other columns stay visible.
@@ -162,20 +162,20 @@ def _quantity(
     most = busy[-1] if busy else 0
     median = busy[len(busy) // 2] if busy else 0
     top = units.nice_ceiling(min(most, _HEADROOM * median) / width_s)
-    lane = Drawing(name=name, height=height + 4, described=described)
-    lane.fixed += vertical_scale(_TOP, height + 4, f"{units.count(top)}/s")
-    return lane, top * width_s
+    chart = Drawing(name=name, height=height + 4, described=described)
+    chart.fixed += vertical_scale(_TOP, height + 4, f"{units.count(top)}/s")
+    return chart, top * width_s
 
 
 def _mark_clipped(
-    lane: Drawing, heights: _Heights, width_s: float, most: float, axis: TimeAxis
+    chart: Drawing, heights: _Heights, width_s: float, most: float, axis: TimeAxis
 ) -> None:
     """Mark the clipped columns, and label the highest one."""
     over = [(t, number) for t, number in heights if number > most]
     if not over:
         return
     bars = [box(axis.x(t), axis.x(t + width_s), _TOP - 6, 4) for t, _ in over]
-    lane.stretched.append(path("over", bars))
+    chart.stretched.append(path("over", bars))
     at_s, highest = max(over, key=lambda burst: burst[1])
     label = Label(
         text=f"{units.count(highest / width_s)}/s, clipped",
@@ -187,15 +187,15 @@ def _mark_clipped(
         y=_TOP - 1.0,
         kind="small burst",
     )
-    lane.placed.append(label.markup(keep_hidden=True))
+    chart.placed.append(label.markup(keep_hidden=True))
 
 
-def _columns(lanes: Lanes, axis: TimeAxis) -> tuple[float, list[TimeBin]]:
+def _columns(throughput: Throughput, axis: TimeAxis) -> tuple[float, list[TimeBin]]:
     """Merge bins into columns that are wide enough to see; return the width and the columns."""
-    wanted_s = max(lanes.bin_s, (axis.to_s - axis.from_s) / _COLUMNS)
-    together = max(1, round(wanted_s / lanes.bin_s))
-    width_s = together * lanes.bin_s
-    shown = [b for b in lanes.bins if axis.shows(b.t_s, b.t_s + lanes.bin_s)]
+    wanted_s = max(throughput.bin_s, (axis.to_s - axis.from_s) / _COLUMNS)
+    together = max(1, round(wanted_s / throughput.bin_s))
+    width_s = together * throughput.bin_s
+    shown = [b for b in throughput.bins if axis.shows(b.t_s, b.t_s + throughput.bin_s)]
     columns = by_key(shown, lambda b: math.floor((b.t_s - axis.from_s) / width_s + 1e-6))
     return width_s, [
         TimeBin(
@@ -230,7 +230,7 @@ def _area(
 
 
 def _steps(
-    lanes: Lanes,
+    throughput: Throughput,
     pick: Callable[[TimeBin], float | None],
     axis: TimeAxis,
     y: Callable[[float], float],
@@ -238,12 +238,12 @@ def _steps(
     """Return a step line; it is broken where nothing was acknowledged."""
     parts: list[str] = []
     pen_at = ""
-    for b in lanes.bins:
+    for b in throughput.bins:
         value = pick(b)
-        if value is None or not axis.shows(b.t_s, b.t_s + lanes.bin_s):
+        if value is None or not axis.shows(b.t_s, b.t_s + throughput.bin_s):
             pen_at = ""
             continue
-        x0, x1, height = num(axis.x(b.t_s)), num(axis.x(b.t_s + lanes.bin_s)), num(y(value))
+        x0, x1, height = num(axis.x(b.t_s)), num(axis.x(b.t_s + throughput.bin_s)), num(y(value))
         parts.append(f"V{height}H{x1}" if pen_at == x0 else f"M{x0} {height}H{x1}")
         pen_at = x1
     return parts

@@ -1,4 +1,4 @@
-"""The report's lanes of intervals: phases, faults, leaders and ISRs, gaps, anomalies."""
+"""The report's charts of intervals: phases, faults, leaders and ISRs, gaps, anomalies."""
 
 from collections import defaultdict
 from collections.abc import Callable, Sequence
@@ -40,7 +40,7 @@ T = TypeVar("T")
 _Span = TypeVar("_Span", Leadership, GroupState)
 
 _MAX_HIDDEN_LABELS = 150
-"""With more intervals in a lane, labels that do not fit are omitted instead of hidden."""
+"""With more intervals in a chart, labels that do not fit are omitted instead of hidden."""
 
 _GAPS_SHOWN = 4
 _STABLE = "STABLE"
@@ -48,31 +48,31 @@ _MARK_ROOM = 30.0
 _NUMBERED = 12.0
 
 
-def phases_lane(record: RunRecord, axis: TimeAxis) -> Drawing:
-    lane = Drawing(name="phase", height=16, described="phases of the run")
+def phases_chart(record: RunRecord, axis: TimeAxis) -> Drawing:
+    chart = Drawing(name="phase", height=16, described="phases of the run")
     shown = [p for p in record.phases if axis.shows(p.from_s, p.to_s)]
     for number, phase in enumerate(shown):
         x0, x1 = axis.x(phase.from_s), axis.x(phase.to_s)
         if x1 - x0 < 0.5:
             continue
         title = f"{phase.name}: {units.instant(phase.from_s)} to {units.instant(phase.to_s)}"
-        lane.stretched.append(path(f"phase p{number % 2}", [box(x0, x1, 0, 16)], title))
-        lane.placed.append(Label(text=phase.name, x0=x0, x1=x1, y=12).markup(keep_hidden=True))
-    return lane
+        chart.stretched.append(path(f"phase p{number % 2}", [box(x0, x1, 0, 16)], title))
+        chart.placed.append(Label(text=phase.name, x0=x0, x1=x1, y=12).markup(keep_hidden=True))
+    return chart
 
 
-def fault_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
-    """Return one lane for each kind of fault, in the order of their first appearance."""
+def fault_charts(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
+    """Return one chart for each kind of fault, in the order of their first appearance."""
     timed = [fault for fault in record.faults if fault.from_s is not None]
     by_name = by_key(timed, attrgetter("result.name"))
-    return [_fault_lane(name, faults, axis) for name, faults in by_name.items()]
+    return [_fault_chart(name, faults, axis) for name, faults in by_name.items()]
 
 
-def _fault_lane(name: str, faults: list[FaultRecord], axis: TimeAxis) -> Drawing:
+def _fault_chart(name: str, faults: list[FaultRecord], axis: TimeAxis) -> Drawing:
     spans = [(axis.x(f.from_s or 0.0), _fault_end(f, axis)) for f in faults]
     rows = tiers(spans)
     proven = sum(f.result.proven for f in faults)
-    lane = Drawing(
+    chart = Drawing(
         name=units.shortened(units.visible(name), MAX_NAME_CHARS),
         note=f"{proven} of {len(faults)} confirmed",
         height=max(30.0, 6.0 + 22 * (max(rows) + 1)),
@@ -87,11 +87,11 @@ def _fault_lane(name: str, faults: list[FaultRecord], axis: TimeAxis) -> Drawing
             + (f" to {units.instant(fault.healed_s)}" if fault.healed_s is not None else "")
         )
         kind = "fault proven" if fault.result.proven else "fault unproven"
-        lane.stretched.append(path(kind, [box(x0, x1, y, 15)], title))
+        chart.stretched.append(path(kind, [box(x0, x1, y, 15)], title))
         height = 4 / max(1, len(fault.result.victims))
         for place, victim in enumerate(fault.result.victims):
             strip = box(x0, x1, y + 15 + place * height, height)
-            lane.stretched.append(path(f"b{colour(victim)}", [strip]))
+            chart.stretched.append(path(f"b{colour(victim)}", [strip]))
         following = zip(spans[number + 1 :], rows[number + 1 :], strict=True)
         next_x0 = next((span[0] for span, other_row in following if other_row == row), RIGHT)
         text = fault.victims_text + ("" if fault.result.proven else " not confirmed")
@@ -105,8 +105,8 @@ def _fault_lane(name: str, faults: list[FaultRecord], axis: TimeAxis) -> Drawing
             before=row not in rows[:number],
             kind="onink",
         )
-        lane.placed.append(label.markup(keep_hidden=len(faults) < _MAX_HIDDEN_LABELS))
-    return lane
+        chart.placed.append(label.markup(keep_hidden=len(faults) < _MAX_HIDDEN_LABELS))
+    return chart
 
 
 def _fault_end(fault: FaultRecord, axis: TimeAxis) -> float:
@@ -118,7 +118,7 @@ def _fault_end(fault: FaultRecord, axis: TimeAxis) -> float:
     return axis.x(axis.to_s)
 
 
-def partition_lane(
+def partition_chart(
     key: Partition, spans: tuple[Leadership, ...], min_isr: int | None, axis: TimeAxis
 ) -> Drawing:
     """Return a partition's leader over time, and below it its ISR, stacked by member."""
@@ -129,7 +129,7 @@ def partition_lane(
     gap = 2.0 if unit >= _NUMBERED else 1.0
     base = 19 + unit * most
     name = f"{units.visible(key[0])}/{key[1]}"
-    lane = Drawing(
+    chart = Drawing(
         name=units.shortened(name, MAX_NAME_CHARS),
         note="leader, ISR below",
         height=base + 3,
@@ -143,7 +143,7 @@ def partition_lane(
         shapes[kind].append(box(x0, x1, 0, 15))
         text = "none" if leader is None else str(leader)
         label = Label(text=text, x0=x0, x1=x1, y=11.5, kind=f"on{kind[1:]}")
-        lane.placed.append(label.markup(keep_hidden=keep))
+        chart.placed.append(label.markup(keep_hidden=keep))
     for from_s, to_s, isr in _merged(shown, lambda s: s.isr):
         x0, x1 = axis.x(from_s), axis.x(to_s)
         for place, member in enumerate(isr):
@@ -153,11 +153,11 @@ def partition_lane(
                 label = Label(
                     text=str(member), x0=x0, x1=x1, y=y + 9.5, kind=f"small on{colour(member)}"
                 )
-                lane.placed.append(label.markup(keep_hidden=keep))
-    lane.stretched += [path(kind, boxes) for kind, boxes in shapes.items()]
+                chart.placed.append(label.markup(keep_hidden=keep))
+    chart.stretched += [path(kind, boxes) for kind, boxes in shapes.items()]
     if min_isr is not None:
-        lane.fixed.append(level("min-isr", base - unit * min_isr))
-    return lane
+        chart.fixed.append(level("min-isr", base - unit * min_isr))
+    return chart
 
 
 def _merged(spans: Sequence[_Span], what: Callable[[_Span], T]) -> list[tuple[float, float, T]]:
@@ -166,10 +166,10 @@ def _merged(spans: Sequence[_Span], what: Callable[[_Span], T]) -> list[tuple[fl
     return [(same[0].from_s, same[-1].to_s, value) for value, same in runs]
 
 
-def gaps_lane(gaps: tuple[Gap, ...], axis: TimeAxis) -> Drawing:
-    """Return the lane of the longest intervals without an acknowledgement, one per partition."""
+def gaps_chart(gaps: tuple[Gap, ...], axis: TimeAxis) -> Drawing:
+    """Return the chart of the longest intervals without an acknowledgement, one per partition."""
     shown = sorted(gaps[:_GAPS_SHOWN], key=lambda gap: gap.from_s)
-    lane = Drawing(
+    chart = Drawing(
         name="unavailable",
         note="longest gaps",
         height=max(28.0, 4.0 + 18 * len(shown)),
@@ -183,19 +183,19 @@ def gaps_lane(gaps: tuple[Gap, ...], axis: TimeAxis) -> Drawing:
             f"{text}: no acknowledgement from {units.instant(gap.from_s)} "
             f"to {units.instant(gap.to_s)}"
         )
-        lane.stretched.append(path("gap", [box(x0, x1, y, 15)], title))
+        chart.stretched.append(path("gap", [box(x0, x1, y, 15)], title))
         label = Label(
             text=text, x0=x0, x1=x1, limit=RIGHT - 2, before=True, y=y + 11.5, kind="onink"
         )
-        lane.placed.append(label.markup(keep_hidden=True))
-    return lane
+        chart.placed.append(label.markup(keep_hidden=True))
+    return chart
 
 
-def pauses_lane(pauses: tuple[Pause, ...], axis: TimeAxis) -> Drawing:
-    """Return the lane of GC pauses, with one row per node."""
+def pauses_chart(pauses: tuple[Pause, ...], axis: TimeAxis) -> Drawing:
+    """Return the chart of GC pauses, with one row per node."""
     shown = [pause for pause in pauses if axis.shows(pause.from_s, pause.to_s)]
     rows = {node: row for row, node in enumerate(sorted({pause.node for pause in shown}))}
-    lane = Drawing(
+    chart = Drawing(
         name="GC pauses",
         note="one row per node",
         height=max(28.0, 4.0 + 11 * len(rows)),
@@ -205,7 +205,7 @@ def pauses_lane(pauses: tuple[Pause, ...], axis: TimeAxis) -> Drawing:
     for pause in shown:
         at = box(axis.x(pause.from_s), axis.x(pause.to_s), 3 + 11.0 * rows[pause.node], 8)
         shapes[pause.node].append(at)
-    lane.stretched += [path(f"b{colour(node)}", boxes) for node, boxes in shapes.items()]
+    chart.stretched += [path(f"b{colour(node)}", boxes) for node, boxes in shapes.items()]
     if shown:
         longest = max(shown, key=lambda pause: pause.to_s - pause.from_s)
         label = Label(
@@ -218,18 +218,18 @@ def pauses_lane(pauses: tuple[Pause, ...], axis: TimeAxis) -> Drawing:
             y=11.0 + 11 * rows[longest.node],
             kind="small burst",
         )
-        lane.placed.append(label.markup(keep_hidden=True))
-    return lane
+        chart.placed.append(label.markup(keep_hidden=True))
+    return chart
 
 
-def script_lane(script: tuple[ScriptStep, ...], axis: TimeAxis) -> Drawing:
-    """Return the lane of a claim's script: batches, waits and observed facts."""
+def script_chart(script: tuple[ScriptStep, ...], axis: TimeAxis) -> Drawing:
+    """Return the chart of a claim's script: batches, waits and observed facts."""
     placed = [(step, _extent_with_label(step, axis)) for step in script]
     placed = [entry for entry in placed if axis.shows(entry[0].from_s, entry[0].to_s)]
     placed.sort(key=lambda entry: entry[1])
     shown = [step for step, _ in placed]
     rows = tiers([span for _, span in placed])
-    lane = Drawing(
+    chart = Drawing(
         name="script",
         note="batches, waits, facts",
         height=max(28.0, 6.0 + 17 * (max(rows, default=0) + 1)),
@@ -237,12 +237,12 @@ def script_lane(script: tuple[ScriptStep, ...], axis: TimeAxis) -> Drawing:
     )
     for step, row in zip(shown, rows, strict=True):
         x0, x1, y = axis.x(step.from_s), axis.x(step.to_s), 4 + 17.0 * row
-        lane.stretched.append(path(f"step {step.kind}", [box(x0, x1, y, 13)], step.title))
+        chart.stretched.append(path(f"step {step.kind}", [box(x0, x1, y, 13)], step.title))
         label = Label(
             text=step.words, x0=x0, x1=x1, limit=RIGHT - 2, y=y + 10, kind="small", before=True
         )
-        lane.placed.append(label.markup(keep_hidden=len(shown) < _MAX_HIDDEN_LABELS))
-    return lane
+        chart.placed.append(label.markup(keep_hidden=len(shown) < _MAX_HIDDEN_LABELS))
+    return chart
 
 
 def _extent_with_label(step: ScriptStep, axis: TimeAxis) -> tuple[float, float]:
@@ -253,8 +253,8 @@ def _extent_with_label(step: ScriptStep, axis: TimeAxis) -> tuple[float, float]:
     return (x0, x1 + width) if x1 + width <= RIGHT - 2 else (x0 - width, x1)
 
 
-def group_lane(group: tuple[GroupState, ...], axis: TimeAxis) -> Drawing:
-    """Return the lane of a consumer group: its state above its members and their partitions."""
+def group_chart(group: tuple[GroupState, ...], axis: TimeAxis) -> Drawing:
+    """Return the chart of a consumer group: its state above its members and their partitions."""
     shown = [state for state in group if axis.shows(state.from_s, state.to_s)]
     memberships = [
         (member, state.from_s, state.to_s, numbers)
@@ -271,7 +271,7 @@ def group_lane(group: tuple[GroupState, ...], axis: TimeAxis) -> Drawing:
     }
     # A new member reuses the row of one that has left.
     rows = dict(zip(names, tiers([lifetimes[name] for name in names]), strict=True))
-    lane = Drawing(
+    chart = Drawing(
         name="group",
         note="state, members below",
         height=24.0 + 13 * (max(rows.values(), default=0) + 1),
@@ -281,22 +281,22 @@ def group_lane(group: tuple[GroupState, ...], axis: TimeAxis) -> Drawing:
         x0, x1 = axis.x(from_s), axis.x(to_s)
         kind = "phase p0" if state == _STABLE else "group restless"
         state_label = state.lower().replace("_", " ")
-        lane.stretched.append(path(kind, [box(x0, x1, 0, 15)], state_label))
+        chart.stretched.append(path(kind, [box(x0, x1, 0, 15)], state_label))
         label = Label(text=state_label, x0=x0, x1=x1, y=11.5, kind="small")
-        lane.placed.append(label.markup(keep_hidden=len(shown) < _MAX_HIDDEN_LABELS))
+        chart.placed.append(label.markup(keep_hidden=len(shown) < _MAX_HIDDEN_LABELS))
     for member, from_s, to_s, numbers in memberships:
         x0, x1, y = axis.x(from_s), axis.x(to_s), 19 + 13.0 * rows[member]
         has = ", ".join(map(str, numbers)) or "no partition"
         title = f"{member}: {has}"
-        lane.stretched.append(
+        chart.stretched.append(
             path("member" if numbers else "member idle", [box(x0, x1, y, 11)], title)
         )
         label = Label(text=", ".join(map(str, numbers)), x0=x0, x1=x1, y=y + 8.5, kind="small")
-        lane.placed.append(label.markup(keep_hidden=len(memberships) < _MAX_HIDDEN_LABELS))
-    return lane
+        chart.placed.append(label.markup(keep_hidden=len(memberships) < _MAX_HIDDEN_LABELS))
+    return chart
 
 
-def anomaly_lane(
+def anomaly_chart(
     record: RunRecord, name: str, anomaly: AnomalyFinding, axis: TimeAxis
 ) -> Drawing | None:
     """Return marks for the examples of one ruling, linked to their card; None without times.
@@ -309,7 +309,7 @@ def anomaly_lane(
         return None
     state = anomaly.ruling
     marked = f"first {len(places)} of " if len(places) < anomaly.count else ""
-    lane = Drawing(
+    chart = Drawing(
         name=units.shortened(units.visible(name), MAX_NAME_CHARS),
         note=f"{state}, {marked}{units.count(anomaly.count)}",
         height=28,
@@ -319,7 +319,7 @@ def anomaly_lane(
     if from_s is not None and to_s is not None:
         title = f"{units.visible(name)}: from {units.instant(from_s)} to {units.instant(to_s)}"
         bar = box(axis.x(from_s), axis.x(to_s), 21, 3)
-        lane.stretched.append(path(f"extent {state}", [bar], title))
+        chart.stretched.append(path(f"extent {state}", [bar], title))
     groups: list[list[float]] = []
     for x in places:
         if groups and x - groups[-1][0] < _MARK_ROOM:
@@ -330,7 +330,7 @@ def anomaly_lane(
         text = str(len(group)) if len(group) > 1 else ""
         # Near the right edge, put the number before the mark to avoid clipping.
         left = group[0] > RIGHT - _MARK_ROOM
-        lane.placed.append(
+        chart.placed.append(
             Markup(
                 '<a href="#anomaly-{}"><g class="mark {}" data-a="{}" transform="translate({} 0)">'
                 '<path d="M-6 7h12l-6 12z"/><text class="{}" x="{}" y="17">{}</text></g></a>'
@@ -344,7 +344,7 @@ def anomaly_lane(
                 text,
             )
         )
-    return lane
+    return chart
 
 
 def card_anchor(record: RunRecord, name: str, part: AnomalyFinding) -> str:

@@ -1,14 +1,14 @@
-"""The report's lanes of a user's application."""
+"""The report's charts of a user's application."""
 
 from collections.abc import Iterator
 from itertools import pairwise
 
 from harness.core.support.grouping import by_key
-from harness.journals.lanes import TimeBin
+from harness.journals.throughput import TimeBin
 from verifiers.report import units
 from verifiers.report.app_checklist import cases, detail, label
-from verifiers.report.model import Lag, Lanes, RunRecord
-from verifiers.report.quantity_lanes import lag_lane, latency_lane
+from verifiers.report.model import Lag, RunRecord, Throughput
+from verifiers.report.quantity_charts import lag_chart, latency_chart
 from verifiers.report.svg import RIGHT, Drawing, Label, TimeAxis, box, path, text_width, tiers
 from verifiers.run_folder.app import AppRecord
 
@@ -17,29 +17,29 @@ _MAX_TITLES = 300
 _STATES = {"started": "running", "resumed": "running", "paused": "frozen"}
 
 
-def app_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
+def app_charts(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
     """Return the instances, the program's lag, and the time from a send to its output."""
     if record.app is None:
         return []
-    lag = lag_lane(list(_lags(record, record.app)), axis)
+    lag = lag_chart(list(_lags(record, record.app)), axis)
     lag.name, lag.described = "program's lag", "inputs that the program had yet to process"
-    lanes = [_instances_lane(record, record.app, axis), lag]
+    charts = [_instances_chart(record, record.app, axis), lag]
     if rows := record.report.app.get("latencies"):
         bins = tuple(TimeBin(row[0], 0, 0, 0, row[2], row[3], row[4]) for row in rows)
-        latency = latency_lane(Lanes(bin_s=rows[0][1], bins=bins, gaps=()), axis)
+        latency = latency_chart(Throughput(bin_s=rows[0][1], bins=bins, gaps=()), axis)
         latency.name, latency.described = "end to end", "time from a send to its first output"
-        lanes.append(latency)
-    return lanes
+        charts.append(latency)
+    return charts
 
 
-def case_lanes(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
+def case_charts(record: RunRecord, axis: TimeAxis) -> list[Drawing]:
     """Return the cases that were tried, and the comparisons of the queries."""
     app = record.app
-    lanes = [_cases_lane(record, app, axis)] if app and cases(record) else []
-    return lanes + ([_comparisons_lane(record, app, axis)] if app and app.comparisons else [])
+    charts = [_cases_chart(record, app, axis)] if app and cases(record) else []
+    return charts + ([_comparisons_chart(record, app, axis)] if app and app.comparisons else [])
 
 
-def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
+def _cases_chart(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     """A failed case has a row of its own, in which its name always fits."""
     began_s = {fault.result.id: fault.from_s for fault in record.faults}
     spans = []
@@ -51,7 +51,7 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     failed = [span for span in spans if span[2]["state"] == "failed"]
     widths = [text_width(f"{label(result)} failed") for _, _, result in failed]
     rows = tiers([(x0 - w, x1 + w) for (x0, x1, _), w in zip(failed, widths, strict=True)])
-    lane = Drawing(
+    chart = Drawing(
         name="cases",
         note=f"{len(failed)} of {len(spans)} failed",
         height=max(28.0, 22.0 + _ROW * (max(rows, default=-1) + 1)),
@@ -60,13 +60,13 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     for x0, x1, result in spans:
         title = " ".join([f"{label(result)}: {result['state']}.", detail(record, result)])
         kind = "extent forbidden" if result["state"] == "failed" else "phase p1"
-        lane.stretched.append(path(kind, [box(x0, x1, 2, 16)], units.visible(title.strip())))
+        chart.stretched.append(path(kind, [box(x0, x1, 2, 16)], units.visible(title.strip())))
         if result["state"] != "failed":
             name = Label(text=label(result), x0=x0, x1=x1, y=13.5, kind="small")
-            lane.placed.append(name.markup(keep_hidden=True))
+            chart.placed.append(name.markup(keep_hidden=True))
     for (x0, x1, result), row in zip(failed, rows, strict=True):
         y = 20 + _ROW * row
-        lane.stretched.append(path("extent forbidden", [box(x0, x1, y + 4, 4)]))
+        chart.stretched.append(path("extent forbidden", [box(x0, x1, y + 4, 4)]))
         name = Label(
             text=f"{label(result)} failed",
             x0=x0,
@@ -76,13 +76,13 @@ def _cases_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
             inside=False,
             before=True,
         )
-        lane.placed.append(name.markup(keep_hidden=True))
-    return lane
+        chart.placed.append(name.markup(keep_hidden=True))
+    return chart
 
 
-def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
+def _comparisons_chart(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     wrong_at_ns = record.report.app.get("result", {}).get("wrong_at_ns", ())
-    lane = Drawing(
+    chart = Drawing(
         name="comparisons",
         note="red: new wrong rows",
         height=28,
@@ -95,13 +95,13 @@ def _comparisons_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Draw
         title = f"{'comparison' if number else 'baseline'} at {units.instant(to_s)}: "
         title += "incomplete" if each.problems else what
         shape = box(min(x1 - 2, axis.x(to_s - each.still_s)), x1, 6, 16)
-        lane.stretched.append(path("extent forbidden" if is_wrong else "member", [shape], title))
-    return lane
+        chart.stretched.append(path("extent forbidden" if is_wrong else "member", [shape], title))
+    return chart
 
 
-def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
+def _instances_chart(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawing:
     by_instance = by_key(app.changes, lambda each: f"{each.stage or ''} {each.instance}".strip())
-    lane = Drawing(
+    chart = Drawing(
         name="instances",
         note="a gap means that it is down",
         height=max(28.0, 4.0 + _ROW * len(by_instance)),
@@ -116,11 +116,11 @@ def _instances_lane(record: RunRecord, app: AppRecord, axis: TimeAxis) -> Drawin
                 title = f"instance {number}: {state} from {units.instant(from_s)}"
                 kind = "member" if state == "running" else "member idle"
                 is_few = len(changes) < _MAX_TITLES
-                lane.stretched.append(path(kind, [box(x0, x1, y, 12)], title if is_few else ""))
+                chart.stretched.append(path(kind, [box(x0, x1, y, 12)], title if is_few else ""))
                 text = number if state == "running" else f"{number} {state}"
                 name = Label(text=text, x0=x0, x1=x1, y=y + 9.5, kind="small")
-                lane.placed.append(name.markup(keep_hidden=is_few))
-    return lane
+                chart.placed.append(name.markup(keep_hidden=is_few))
+    return chart
 
 
 def _lags(record: RunRecord, app: AppRecord) -> Iterator[Lag]:

@@ -1,4 +1,4 @@
-"""Reads the data for the report's optional lanes."""
+"""Reads the data for the report's optional charts."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""lanes.json: throughput, latency and unavailability over time."""
+"""lanes.json: throughput, latency and unavailability over time, for the report's charts."""
 
 import json
 from dataclasses import dataclass
@@ -46,7 +46,7 @@ class PartitionGap:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class LaneData:
+class ThroughputData:
     """The non-empty bins in seconds after `origin_ns`, and the gaps by topic and partition."""
 
     origin_ns: int
@@ -55,15 +55,15 @@ class LaneData:
     partitions: tuple[PartitionGap, ...] = ()
 
 
-LANES = JsonFile("lanes.json", "cannot be read", LaneData)
+THROUGHPUT = JsonFile("lanes.json", "cannot be read", ThroughputData)
 
 
-def write_lanes(run_dir: Path, lanes: LaneData) -> None:
+def write_throughput(run_dir: Path, throughput: ThroughputData) -> None:
     """Write the file without spaces, because it has up to 2,000 rows."""
     document = {
-        "origin_ns": lanes.origin_ns,
-        "bin_ns": lanes.bin_ns,
-        "rows": lanes.rows,
-        "partitions": [{**as_json(gap), "gap_s": gap.gap_s} for gap in lanes.partitions],
+        "origin_ns": throughput.origin_ns,
+        "bin_ns": throughput.bin_ns,
+        "rows": throughput.rows,
+        "partitions": [{**as_json(gap), "gap_s": gap.gap_s} for gap in throughput.partitions],
     }
-    write_atomically(run_dir / LANES.name, json.dumps(document, separators=(",", ":")) + "\n")
+    write_atomically(run_dir / THROUGHPUT.name, json.dumps(document, separators=(",", ":")) + "\n")
