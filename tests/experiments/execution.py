@@ -26,11 +26,14 @@ from tests.experiments.row import Experiment, Outcome
 from tests.suites.leftovers import left_behind
 
 
+def write_files(experiment: Experiment, folder: Path) -> None:
+    for name, content in experiment.files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
+
+
 def start(experiment: Experiment, folder: Path, execute: Callable[..., RunResult]) -> int:
     """Call the command or `kafka_chaos.run`, with `execute` for its run. Returns the exit code."""
-    for name, text in experiment.files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text, encoding="utf-8")
     store = folder / "runs"
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
@@ -57,6 +60,7 @@ def runner_of(experiment: Experiment, folder: Path) -> Runner:
     def interrupt(runner: Runner, **_: object) -> RunResult:
         raise _Planned(runner)
 
+    write_files(experiment, folder)
     with pytest.raises(_Planned) as planned:
         start(experiment, folder, interrupt)
     return planned.value.args[0]
@@ -101,6 +105,7 @@ def _outcome_of(experiment: Experiment, folder: Path, shared: SharedCluster) -> 
         return results[0]
 
     folder.mkdir()
+    write_files(experiment, folder)
     experiment.prepare(folder)
     printed = io.StringIO()
     try:

@@ -65,7 +65,7 @@ def nothing_new(**accepted: Any) -> Check:
     """Expect VALID but for known defects. The arguments are those of `assert_nothing_new`."""
 
     def check(outcome: Outcome) -> None:
-        assert_nothing_new(outcome.run_dir.path, **accepted)
+        assert assert_nothing_new(outcome.run_dir.path, **accepted) is outcome.report.verdict
 
     return check
 
@@ -77,7 +77,7 @@ class Experiment:
     Attributes:
         flags: what follows `kafka-chaos run`, without `--store`, as a shell would split it.
         arguments: those of `kafka_chaos.run`, without `store`.
-        files: texts by file name, written into the folder.
+        files: contents by file name, written into the folder. `prepare` may replace them.
         variables: added to the environment.
         prepare: builds or installs what the run needs. The gate plans the run without it.
         expects: `valid`, `invalid(…)`, `unknown(…)`, `nothing_new(…)` or a check of the verdict.
@@ -89,7 +89,7 @@ class Experiment:
 
     flags: str | None = None
     arguments: Mapping[str, Any] | None = None
-    files: Mapping[str, str] = field(default_factory=dict)
+    files: Mapping[str, str | bytes] = field(default_factory=dict)
     variables: Mapping[str, str] = field(default_factory=dict)
     prepare: Callable[[Path], object] = lambda _: None
     expects: Check
