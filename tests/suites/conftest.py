@@ -1,19 +1,12 @@
 """What suites share, and tell at their end: which waits a busier machine would break."""
 
 import logging
-import os
-import subprocess
-import zlib
-from pathlib import Path
 
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
-from harness.provision.images import broker_image, ensure_broker_image
 from tests.suites.commands import require_maven
-
-HERE = Path(__file__).resolve().parent
-FOREIGN_IMAGE = "kafka-chaos/plain-broker:suite"
+from tests.suites.foreign_image import build_foreign_image
 
 _close_waits: list[str] = []
 
@@ -52,28 +45,3 @@ def maven() -> None:
 def foreign_image() -> str:
     """An image as others publish them: no supervisor of ours, a user that is not root."""
     return build_foreign_image(DEFAULT_KAFKA)
-
-
-def build_foreign_image(kafka: str) -> str:
-    """Build such an image of a version of Kafka, and return its name."""
-    ensure_broker_image(kafka, say=print)
-    # Other engines keep their copy of an image for as long as its name is the same.
-    sources = b"".join(path.read_bytes() for path in sorted((HERE / "plain_broker").iterdir()))
-    name = f"{FOREIGN_IMAGE}-{kafka}-{zlib.crc32(sources):08x}"
-    subprocess.run(
-        [
-            "docker",
-            "build",
-            "--tag",
-            name,
-            "--label",
-            "kafka-chaos=1",
-            "--build-arg",
-            f"BASE={broker_image(kafka)}",
-            str(HERE / "plain_broker"),
-        ],
-        check=True,
-        timeout=600,
-        env={**os.environ, "DOCKER_BUILDKIT": "0"},
-    )
-    return name
