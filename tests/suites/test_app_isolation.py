@@ -13,7 +13,7 @@ from harness.provision.images import ensure_agent_image
 from harness.provision.routes import free_ports
 from tests.suites.leftovers import left_behind
 
-pytestmark = [pytest.mark.docker, pytest.mark.nightly]
+pytestmark = [pytest.mark.docker, pytest.mark.nightly, pytest.mark.program]
 
 PLANTED = "planted-7c1"
 SERVER = """

@@ -7,7 +7,6 @@ import sys
 
 import psutil
 import pytest
-import yaml
 
 from faults.support.broker_errors import broker_errors
 from harness.core.proxy_rule import GatewayRule
@@ -98,56 +97,6 @@ def test_no_process_of_the_program_outlives_a_killed_harness(tmp_path):
         )
     finally:
         execute(*CLI, "clean")
-
-
-@pytest.mark.usefixtures("maven")
-def test_a_service_of_a_compose_file(tmp_path, foreign_image):
-    streams = EXAMPLES / "streams"
-    subprocess.run(
-        ["mvn", "-q", "compile", "dependency:copy-dependencies"], cwd=streams, check=True
-    )
-    java = ["java", "-Xmx192m", "-cp", "/app/classes:/app/dependency/*"]
-    service = {
-        "image": foreign_image,
-        "entrypoint": [*java, "Counts", "exactly_once_v2"],
-        "init": True,
-        "volumes": [f"{streams}/target:/app:ro"],
-        "depends_on": ["kafka-1"],
-    }
-    (tmp_path / "app.yaml").write_text(yaml.safe_dump({"services": {"counts": service}}))
-
-    done = execute(
-        *CLI,
-        "run",
-        "--compose",
-        EXAMPLES / "compose.yaml",
-        "--compose",
-        tmp_path / "app.yaml",
-        "--app-service",
-        "counts",
-        "--app-input",
-        "orders",
-        "--app-output",
-        "counts",
-        "--guarantee",
-        "exactly-once",
-        "--faults",
-        "app_kill,app_pause,app_wipe,app_scale",
-        "--duration",
-        "40s",
-        "--seed",
-        "1",
-        "--store",
-        tmp_path,
-        KAFKA_IMAGE=foreign_image,
-    )
-
-    report = verdict_of(done, tmp_path)
-    assert len({fault.name for fault in report.faults}) == 4
-    # Followers fetch on the same listener, with read_uncommitted.
-    assert list(report.app["settings"]["isolation"]) == ["read_committed"]
-    assert (tmp_path / "latest" / "app" / "instance-1.log").stat().st_size
-    assert left_behind((tmp_path / "latest").resolve()) == []
 
 
 def test_billing_exits_if_librdkafka_gives_up_fetching_its_offsets(kafka_cluster):

@@ -17,7 +17,7 @@ from harness.core.wait import occurs, pause
 from tests.drawn_programs import draw
 from tests.suites.commands import CLI
 
-pytestmark = [pytest.mark.docker, pytest.mark.nightly]
+pytestmark = [pytest.mark.docker, pytest.mark.nightly, pytest.mark.program]
 
 PROGRAM = Path(__file__).with_name("programs") / "switched.py"
 SEEDS = os.environ.get("DRAWN_PROGRAMS", ",".join(map(str, range(16))))

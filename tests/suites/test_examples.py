@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.docker, pytest.mark.nightly]
+pytestmark = [pytest.mark.docker, pytest.mark.nightly, pytest.mark.program]
 
 ORDERS = Path(__file__).parents[2] / "examples" / "orders"
 

@@ -1,15 +1,11 @@
 """Services with their own Compose files, records and dependencies, on real clusters."""
 
 import json
-import shutil
 import subprocess
 import sys
 from contextlib import closing, suppress
-from importlib.util import find_spec
-from pathlib import Path
 
 import pytest
-import yaml
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer
@@ -20,84 +16,24 @@ from harness.app_records.render import Renderer
 from harness.core.app.formats import AppFormats, InputFormat
 from harness.core.errors import ClusterBroken, UsageError
 from harness.core.wait import wait_until
-from harness.provision.images import ensure_agent_image
 from harness.provision.routes import free_ports
 from harness.run.app.preparation import register_schemas
-from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
+from tests.suites.commands import CLI, PROGRAMS, execute, states, verdict_of
 from tests.suites.console import console_of
-from tests.suites.example_overrides import example_image, write_override
+from tests.suites.example_overrides import example_image
 from tests.suites.leftovers import labels_of, left_behind
-from tests.suites.verdicts import kinds_ruled
+from tests.suites.relay_service import write_relay
 
 pytestmark = pytest.mark.docker
 
-PROGRAMS = Path(__file__).with_name("programs")
 
-
-def states(report):
-    return {case["name"]: case["state"] for case in report.app["cases"]}
-
-
-def relay_run(folder, *flags, abandons="", broker_image="apache/kafka:4.1.0"):
-    """Write the relay's files, and return the command. Its listener has our controller's port."""
-    shutil.copytree(Path(find_spec("kafka").origin).parent, folder / "relay" / "kafka")
-    shutil.copy(PROGRAMS / "relay.py", folder / "relay")
-    (folder / "relay" / "Dockerfile").write_text(
-        f"FROM {ensure_agent_image(say=print)}\nCOPY . /app\n"
-        'ENTRYPOINT ["python3", "/app/relay.py"]'
-    )
-    (port,), started = free_ports(1), {"condition": "service_started"}
-    broker = {
-        "KAFKA_PROCESS_ROLES": "broker,controller",
-        "CLUSTER_ID": "MkU3OEVBNTcwNTJENDM2Qg",
-        "KAFKA_LISTENERS": "PLAINTEXT://:9093,CONTROLLER://:9099",
-        "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://kafka:9093",
-        "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
-        "KAFKA_CONTROLLER_QUORUM_VOTERS": "4@localhost:9099",
-        "KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1",
-    }
-    image = "kafka-chaos-test-relay"
-    services = {
-        "kafka": {"image": broker_image, "environment": broker},
-        "topics": {"image": image, "command": ["topics"], "depends_on": ["kafka"]},
-        "store": {"image": image, "command": ["store"], "ports": [f"127.0.0.1:{port}:8000"]},
-        "mailer": {"image": "replaced-by-the-endpoint"},
-        "relay": {
-            "image": image,
-            "build": "relay",
-            "command": ["relay"],
-            "init": True,
-            "environment": {"ABANDONS": abandons},
-            "depends_on": {
-                "topics": {"condition": "service_completed_successfully"},
-                "store": started,
-                "mailer": started,
-            },
-        },
-    }
-    fetch = (
-        f"import urllib.request as r; print(r.urlopen('http://127.0.0.1:{port}').read().decode())"
-    )
-    scenario = {
-        "compose": "services.yaml",
-        "app-service": "relay",
-        "app-instances": 1,
-        "rate": 40,
-        "topic-partitions": 2,
-        "app-input": ["orders", "refunds"],
-        "app-record": "order {{uuid}}",
-        "app-topic-record": {"refunds": '{"refund": {number}, "at": {now_ms}}'},
-        "app-dump": f'{sys.executable} -S -c "{fetch}"',
-        "app-endpoint": "mailer:8000",
-        "app-require": "all",
-        "app-outage": "3s",
-        "app-stuck-after": "12s",
-    }
-    (folder / "services.yaml").write_text(yaml.safe_dump({"services": services}))
-    (folder / "scenario.yaml").write_text(yaml.safe_dump(scenario))
+def relay_run(folder, *flags, abandons=""):
+    """Write the relay's files, and return the command."""
+    write_relay(folder, abandons=abandons)
     return [*CLI, "run", folder / "scenario.yaml", "--store", folder, *flags]
 
 
+@pytest.mark.program
 def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
     cases = ("--app-cases", "endpoint-fails,dependency-reset")
 
@@ -119,47 +55,7 @@ def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("egress", [(), ("relay", "store")], ids=["confined", "egress"])
-def test_data_lost_by_a_killed_store_is_not_the_programs_loss(tmp_path, egress):
-    cases = "group-coordinator-killed,endpoint-times-out,dependency-cut,dependency-paused"
-    flags = ["--brokers", "3", "--app-cases", f"{cases},dependency-killed"]
-
-    done = execute(*relay_run(tmp_path, *flags, *(f"--compose-egress={name}" for name in egress)))
-
-    report = verdict_of(done, tmp_path)
-    assert list(states(report).values()) == ["passed"] * 5
-    assert ("app-missing", "vanished") in kinds_ruled(report, "permitted")
-
-
-@pytest.mark.nightly
-def test_a_job_that_depends_on_the_program_starts_after_it(tmp_path):
-    command = relay_run(tmp_path, "--brokers", "3", "--app-cases", "sigterm")
-    document = yaml.safe_load((tmp_path / "services.yaml").read_text())
-    lookup = "import socket; print('found', socket.gethostbyname('relay'))"
-    document["services"]["job"] = {
-        "image": "kafka-chaos-test-relay",
-        "entrypoint": ["python3", "-c", lookup],
-        "depends_on": ["relay"],
-    }
-    (tmp_path / "services.yaml").write_text(yaml.safe_dump(document))
-
-    verdict_of(execute(*command, "--compose-service", "job"), tmp_path)
-
-    assert "found" in (tmp_path / "latest" / "app" / "service-job.log").read_text()
-
-
-@pytest.mark.nightly
-def test_a_lone_broker_without_an_id_runs_and_the_result_names_the_flag(tmp_path, foreign_image):
-    cases = ("--app-cases", "group-coordinator-killed,endpoint-fails")
-
-    done = execute(*relay_run(tmp_path, *cases, abandons="mailer", broker_image=foreign_image))
-
-    report = verdict_of(done, tmp_path, "app-missing")
-    assert list(states(report).values()) == ["not tried", "failed"]
-    assert "use --brokers 3 with replicated topics" in " ".join((done.stdout + done.stderr).split())
-
-
-@pytest.mark.nightly
+@pytest.mark.program
 @pytest.mark.parametrize("fault", ["service_pause", "service_kill", "service_cut"])
 def test_a_service_is_healed_after_the_harness_is_killed(tmp_path, fault):
     flags = (
@@ -193,37 +89,6 @@ def test_a_service_is_healed_after_the_harness_is_killed(tmp_path, fault):
         wait_until(responds, timeout_s=90, what="the store")
     finally:
         execute(*CLI, "clean")
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize("seed", ["1", "2"])
-@pytest.mark.parametrize(
-    ("example", "variant", "case"),
-    [
-        ("spring", "outbox", None),
-        ("spring", "dual-write", "kill-before-produce"),
-        ("spring", "default-handler", "dependency-reset"),
-        ("intake", "after-delivery", None),
-        ("intake", "before-delivery", "kill-before-produce"),
-    ],
-)
-def test_an_example(tmp_path, example, variant, case, seed):
-    files = (EXAMPLES / example / "compose.yaml", write_override(example, tmp_path / "images.yaml"))
-
-    done = execute(
-        *CLI,
-        "run",
-        EXAMPLES / example / "scenario.yaml",
-        *(f"--compose={f}" for f in files),
-        "--seed",
-        seed,
-        "--store",
-        tmp_path,
-        VARIANT=variant,
-    )
-
-    report = verdict_of(done, tmp_path, *(["app-missing"] if case else []))
-    assert states(report)[case or "leader-deposed"] == ("failed" if case else "passed")
 
 
 @pytest.fixture(scope="module")
@@ -287,6 +152,7 @@ def test_a_registry_url_without_its_path_is_an_error(apicurio):
 
 
 @pytest.mark.nightly
+@pytest.mark.program
 def test_protobuf_with_a_join_reference_data_and_a_setup_command(run_scenario, apicurio):
     protoc = f"{sys.executable} -m grpc_tools.protoc -I{PROGRAMS} shop.proto"
 

@@ -54,6 +54,7 @@ def test_a_reset_removes_what_a_program_left_and_refuses_changed_brokers(kafka_c
 
 
 @pytest.mark.nightly
+@pytest.mark.program
 def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tmp_path):
     correct, program = (EXAMPLES / "billing" / "billing.py").read_text(), tmp_path / "billing.py"
     program.write_text(correct.replace('"enable.idempotence": True', '"acks": 1'))
@@ -98,6 +99,7 @@ def test_watch_repeats_the_run_on_the_same_cluster_with_the_failed_case_first(tm
 
 
 @pytest.mark.nightly
+@pytest.mark.program
 def test_run_scenario_finds_a_loss_on_the_cluster_of_a_correct_run(run_scenario, tmp_path):
     settings = {
         "app_input": "orders",
