@@ -22,6 +22,7 @@ from kafka_chaos.cli import console
 from kafka_chaos.cli.commands import with_flag_spellings
 from kafka_chaos.cli.main import app
 from kafka_chaos.cli.process import INTERRUPTED
+from kafka_chaos.configuration.client_settings import warn_once
 from tests.experiments.row import Experiment, Outcome
 from tests.suites.leftovers import left_behind
 
@@ -34,6 +35,7 @@ def write_files(experiment: Experiment, folder: Path) -> None:
 
 def start(experiment: Experiment, folder: Path, execute: Callable[..., RunResult]) -> int:
     """Call the command or `kafka_chaos.run`, with `execute` for its run. Returns the exit code."""
+    warn_once.cache_clear()  # A row must print the warnings that an earlier one has printed.
     store = folder / "runs"
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
