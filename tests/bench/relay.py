@@ -25,7 +25,7 @@ from kafka_chaos import launch
 from kafka_chaos.cli.console import say
 from tests.bench._goals import against_record, exit_code
 from tests.bench.proxy import PARTITIONS, TOPIC, produce
-from tests.suites.test_other_engines import OWN_LOOPBACK
+from tests.suites.other_engines import OWN_LOOPBACK
 
 
 def records_per_s(bootstrap, records, *, is_relayed):

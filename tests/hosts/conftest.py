@@ -1,11 +1,11 @@
 """`make hosts-test` runs these tests as root, once in each environment."""
 
 import pytest
-from tests.suites.foreign_image import build_foreign_image
 
 from harness.core.version import DEFAULT_KAFKA
 from harness.provision import images
 from tests.hosts.environments import KINDS, running_host
+from tests.suites.foreign_image import build_foreign_image
 
 
 @pytest.fixture(scope="session")

@@ -21,7 +21,7 @@ from harness.processes import connect_filter
 from harness.provision.images import agent_image
 from tests.hosts.environments import CHECKOUT, HERE
 from tests.suites.commands import BILLING, CLI, EXAMPLES, TOPICS, verdict_of
-from tests.suites.test_other_engines import HELD_REQUESTS, assert_invariants_checked
+from tests.suites.other_engines import HELD_REQUESTS, assert_invariants_checked
 from tests.suites.verdicts import kinds_ruled
 
 KILL = ("--app-cases", "kill-before-produce", "--app-stuck-after", "20s", "--seed", "1")

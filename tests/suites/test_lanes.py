@@ -26,7 +26,7 @@ from kafka_chaos.campaigns.lanes.findings import Lane
 from kafka_chaos.campaigns.lanes.verification import Executed, verify_lanes
 from kafka_chaos.campaigns.shared.campaign import runs_in
 from kafka_chaos.configuration.configure import configure, with_topic
-from tests.suites.test_search_shards import command
+from tests.suites.searches import command
 
 pytestmark = pytest.mark.docker
 

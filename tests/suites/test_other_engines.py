@@ -21,31 +21,12 @@ from tests.hosts.environments import OWN_CLOCK
 from tests.suites.commands import CLI, EXAMPLES, execute, verdict_of
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
+from tests.suites.other_engines import HELD_REQUESTS, OWN_LOOPBACK, assert_invariants_checked
 from tests.suites.verdicts import kinds_ruled
 from verifiers.facts.invariants.findings import Invariant
 from verifiers.self_test.runner import self_test
 
 pytestmark = pytest.mark.docker
-
-OWN_LOOPBACK = ("unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
-HELD_REQUESTS = (
-    "--brokers", "3", "--idempotence", "off", "--retries", "0", "--max-in-flight", "1",
-    "--hold", "2s-4s", "--faults", "request_hold(api=Produce)", "--duration", "20s",
-    "--rate", "200", "--seed", "1",
-)  # fmt: skip
-ALWAYS_CHECKED = (
-    "unsafe-high-watermark",
-    "incomplete-replica",
-    "unsafe-quorum",
-    "derived-state-divergence",
-)
-
-
-def assert_invariants_checked(report):
-    """The others need an election, a truncation or a compaction."""
-    figures = report.adequacy["invariants-checked"]["figures"]
-    assert all(figures[name] for name in ALWAYS_CHECKED), figures
-    assert not {"sampler", "clock"} & set(" ".join(figures["not_checked"].values()).split())
 
 
 def usable(prefix):

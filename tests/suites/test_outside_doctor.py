@@ -127,6 +127,7 @@ def test_a_wrong_password_fails_the_login(cluster, tmp_path):
     assert "mistyped" not in done.stdout + done.stderr
 
 
+@pytest.mark.program
 def test_these_acls_suffice_for_a_run_and_nothing_is_left(cluster, tmp_path):
     grant_only(cluster, EACH)
     before = cluster.snapshot()

@@ -99,7 +99,7 @@ def test_a_page_fits_its_window(
     page = opened(PAGES[name](tmp_path), width=width, scheme=scheme)
     page.evaluate("document.querySelectorAll('details').forEach(part => { part.open = true; })")
 
-    # What is wider, as the lanes on a telephone, scrolls in a frame of its own.
+    # Wider content, such as the charts on a telephone, scrolls in a frame of its own.
     assert page.evaluate("document.documentElement.scrollWidth") <= width
     heading = page.locator("h1")
     assert heading.is_visible()

@@ -1,22 +1,12 @@
 """The shards of a search on real clusters, one after the other, and their merged store."""
 
 import json
-import subprocess
-import sys
 
 import pytest
 
+from tests.suites.searches import command
+
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
-
-
-def command(folder, words):
-    return subprocess.run(
-        [sys.executable, "-m", "kafka_chaos", *words.split()],
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
 
 
 def test_two_shards_inject_faults_with_different_seeds_and_share_an_index(tmp_path):
