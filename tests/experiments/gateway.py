@@ -1,5 +1,6 @@
 """Faults of single requests, which the gateway injects."""
 
+from harness.core.hit import recorded_hits
 from harness.journals.faults import read_faults
 from tests.experiments.row import Experiment, valid
 from tests.suites.verdicts import kinds_ruled
@@ -34,6 +35,22 @@ LATE_COMMITS = {
             "hold_s": 2,
         },
     ),
+}
+ON_REQUEST = {
+    "scenario": "search",
+    "seed": 2,
+    "duration_s": 30,
+    "workload_name": "consumer_group",
+    "cluster": {"controllers": 3},
+    "faults": ("request_hold(api=OffsetCommit)", "partition"),
+    "patterns": ("on_request",),
+}
+ERROR_SWEEP = {
+    "seed": 1,
+    "duration_s": 48,
+    "workload_name": "transactional",
+    "faults": ("error_sweep",),
+    "hold_s": (40, 40),
 }
 DROPPED_RESPONSES = "--faults 'response_drop(api=Produce)' --duration 30s --seed 1"
 
@@ -75,6 +92,27 @@ def has_a_step_after_a_hit(outcome):
     assert follower["after"]["came_ns"] is not None
 
 
+def partitions_the_receiver_while_the_request_is_held(outcome):
+    held, partition, *_ = read_faults(outcome.run_dir.path)
+    (hit,) = recorded_hits(held.details("heal"))
+    assert partition.victims == {hit.node}
+    assert hit.details["hit_ns"] < partition.decided_ns < held.healed_ns
+    assert partition.was_observed("inject")
+
+
+def has_no_metadata_divergence(outcome):
+    report, name = outcome.report, "metadata-divergence"
+    assert report.checkers[name] == "ran" or name in report.ruled_out
+    assert name not in report.anomalies
+
+
+def stops_only_after_fatal_errors(outcome):
+    cells = outcome.report.error_table
+    assert {"Produce", "Fetch", "EndTxn"} <= {c.api for c in cells if c.outcome == "went on"}
+    assert "fatal" in {cell.kind for cell in cells if cell.outcome == "stopped"}
+    assert set(outcome.report.anomalies["client-gave-up"].kinds) == {"injected"}
+
+
 EXPERIMENTS = {
     "dropped responses duplicate records without idempotence": Experiment(
         flags=f"{DROPPED_RESPONSES} --idempotence off",
@@ -95,7 +133,15 @@ EXPERIMENTS = {
         expects=valid,
         checks=[fences_the_late_request],
     ),
+    "transactions survive every error, and stop only after fatal ones": Experiment(
+        arguments=ERROR_SWEEP, expects=valid, checks=[stops_only_after_fatal_errors]
+    ),
     "a held EndTxn breaks transactions with librdkafka": Experiment(
         arguments=LATE_END_TXN, expects=reads_aborted_records
+    ),
+    "on_request partitions the broker that received the request": Experiment(
+        arguments=ON_REQUEST,
+        expects=partitions_the_receiver_while_the_request_is_held,
+        checks=[has_no_metadata_divergence],
     ),
 }

@@ -1,6 +1,10 @@
 """Checks of a run's report and folder that rows of several subjects share."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from harness.journals.reasons import ReasonCode
+from harness.journals.verdict import VerifiedFault
 from tests.experiments.row import Check, Outcome, unknown
 from tests.suites.recorded import lost_records
 
@@ -60,3 +64,12 @@ def reaches(*situations: str) -> Check:
 def loses_no_record(outcome: Outcome) -> None:
     """Compare the sends with the final read, independently of the verifier."""
     assert lost_records(outcome.run_dir.path) == {}
+
+
+def node_logs(outcome: Outcome) -> str:
+    """Return all logs of all nodes. Those of a shared cluster may cover earlier runs too."""
+    return "".join(log.read_text() for log in outcome.run_dir.path.glob("cluster/*/*.log"))
+
+
+def heal_details(fault: VerifiedFault) -> Mapping[str, Any]:
+    return fault.evidence["heal"]["details"]

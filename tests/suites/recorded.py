@@ -2,6 +2,7 @@
 
 from collections import Counter
 from pathlib import Path
+from typing import Any
 
 import pyarrow.compute as pc
 import pyarrow.dataset as ds
@@ -20,3 +21,7 @@ def lost_records(run_dir: Path) -> dict[int, int | None]:
     final = values(run_dir, "final")
     pairs = zip(acked["value"].to_pylist(), acked["offset"].to_pylist(), strict=True)
     return {value: offset for value, offset in pairs if value not in final}
+
+
+def rows_of(run_dir: Path, dataset: str) -> list[dict[str, Any]]:
+    return ds.dataset(run_dir / "history" / dataset).to_table().to_pylist()

@@ -7,10 +7,13 @@ from pathlib import Path
 
 from harness.provision.images import ensure_broker_image
 
+CACHE = Path(__file__).resolve().parents[2] / ".pytest_cache" / "d" / "kafka-dist"
 
-def release_tarball(kafka, folder):
-    """Return the tarball in `folder`. It is made once, so that its image is built once."""
-    path = Path(folder) / f"kafka_2.13-{kafka}.tgz"
+
+def release_tarball(kafka):
+    """Return the tarball of a version. It is made once, so that its image is built once."""
+    CACHE.mkdir(parents=True, exist_ok=True)
+    path = CACHE / f"kafka_2.13-{kafka}.tgz"
     if path.exists():
         return path
     image = ensure_broker_image(kafka, say=print)

@@ -12,7 +12,6 @@ import docker
 import pytest
 
 from harness.core.version import DEFAULT_KAFKA
-from tests.suites.conftest import build_foreign_image
 from tests.suites.console import console_of
 from tests.suites.leftovers import left_behind
 from tests.suites.recorded import lost_records
@@ -23,8 +22,6 @@ pytestmark = pytest.mark.docker
 
 CLI = [sys.executable, "-m", "kafka_chaos.cli.main"]
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "compose.yaml"
-SHAPES = Path(__file__).resolve().parent / "compose_files"
-LAST_WITH_ZOOKEEPER = "3.9.1"
 
 
 @pytest.fixture
@@ -104,72 +101,6 @@ def test_faults_work_on_a_foreign_image_and_leave_the_users_data_unchanged(
     assert left_behind(folder) == []
 
 
-@pytest.mark.nightly
-@pytest.mark.parametrize(
-    ("shape", "kafka", "faults"),
-    [
-        ("bitnami", DEFAULT_KAFKA, "broker_kill,broker_pause,power_loss"),
-        ("confluent_zookeeper", LAST_WITH_ZOOKEEPER, "broker_kill,partition(listener=controller)"),
-    ],
-)
-def test_files_for_the_usual_images_are_understood(
-    tmp_path: Path, environment: dict[str, str], shape: str, kafka: str, faults: str
-) -> None:
-    environment["KAFKA_IMAGE"] = build_foreign_image(kafka)
-
-    done = run(
-        tmp_path,
-        environment,
-        "--duration",
-        "48s",
-        "--seed",
-        "7",
-        "--faults",
-        faults,
-        file=SHAPES / f"{shape}.yaml",
-    )
-
-    verdict, folder = nothing_new(done, tmp_path)
-    assert verdict["kafka"] == kafka
-    assert all(fault["proven"] for fault in verdict["faults"])
-    facts = json.loads((folder / "run.json").read_text())
-    mode = "zookeeper" if "zookeeper" in shape else "kraft"
-    assert (facts["cluster"]["metadata"], facts["cluster"]["brokers"]) == (mode, 3)
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize(
-    ("shapes", "kafka"),
-    [
-        (["no_ports"], DEFAULT_KAFKA),
-        (["split_coordinator", "split_brokers"], LAST_WITH_ZOOKEEPER),
-        (["several_listeners"], DEFAULT_KAFKA),
-    ],
-    ids=["no_ports", "split", "several_listeners"],
-)
-def test_unedited_files_reach_a_verdict(tmp_path, environment, shapes, kafka):
-    environment["KAFKA_IMAGE"] = build_foreign_image(kafka)
-    first, *others = (SHAPES / f"{shape}.yaml" for shape in shapes)
-
-    done = run(
-        tmp_path,
-        environment,
-        *(f"--compose={file}" for file in others),
-        "--duration",
-        "20s",
-        "--seed",
-        "7",
-        "--faults",
-        "broker_kill",
-        file=first,
-    )
-
-    verdict, folder = nothing_new(done, tmp_path)
-    assert verdict["kafka"] == kafka
-    assert {fault["proven"] for fault in verdict["faults"]} == {True}
-    assert left_behind(folder) == []
-
-
 def test_a_name_that_is_taken_ends_the_run_and_leaves_its_owner_alone(
     tmp_path: Path, environment: dict[str, str], taken_name: str
 ) -> None:
@@ -223,35 +154,3 @@ def test_a_version_that_does_not_exist_is_answered_with_those_that_do(tmp_path: 
     assert done.returncode == 2, done.stderr
     assert DEFAULT_KAFKA in done.stderr
     assert not (tmp_path / "runs").exists()
-
-
-@pytest.mark.nightly
-def test_the_copy_has_its_own_network_and_the_files_settings(tmp_path, environment):
-    settings = {"KAFKA_UNCLEAN_LEADER_ELECTION_ENABLE": "true", "KAFKA_MIN_INSYNC_REPLICAS": "1"}
-    weak = {
-        "services": {f"kafka-{n}": {"environment": settings} for n in (1, 2, 3)},
-        "networks": {"default": {"external": True, "name": "kafka-chaos-never-created"}},
-    }
-    (tmp_path / "weak.yaml").write_text(json.dumps(weak))
-    store = tmp_path / "runs"
-
-    done = run(
-        store,
-        environment,
-        "--compose",
-        str(tmp_path / "weak.yaml"),
-        "--duration",
-        "20s",
-        "--seed",
-        "7",
-        "--faults",
-        "broker_kill",
-    )
-
-    verdict, folder = nothing_new(done, store)
-    assert {fault["proven"] for fault in verdict["faults"]} == {True}
-    contract = json.loads((folder / "run.json").read_text())["contract"]
-    assert (contract["min_isr"], contract["unclean_election"]) == (1, True)
-    assert "from min.insync.replicas=1 in compose.yaml + weak.yaml" in done.stderr
-    assert "never-created" not in (folder / "compose.yaml").read_text()
-    assert left_behind(folder) == []

@@ -167,7 +167,7 @@ def test_every_point_of_the_version_fires(cluster, record_property):
         point
         for point in built_in_failpoints().values()
         if PauseAt(point.name).unmet_requirement(cluster.spec) is None
-        and point.name != "last_epoch_prepared"  # See test_old_clusters.py.
+        and point.name != "last_epoch_prepared"  # See tests/experiments/transactions.py.
     ]
     steady = [point for point in points if point.reached_by not in ("event", "restart")]
     after_events = [point.name for point in points if point.reached_by == "event"]

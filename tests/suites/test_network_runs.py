@@ -1,4 +1,4 @@
-"""Whole runs with network and host faults, and their healing after the harness is killed."""
+"""The healing of network and host faults after the harness is killed."""
 
 import json
 import subprocess
@@ -11,7 +11,6 @@ from harness.cluster.container_agent import ContainerAgent
 from harness.core.wait import wait_until
 from tests.suites.leftovers import labels_of, left_behind
 from tests.suites.network_checks import cpu_quota, is_unimpaired
-from tests.suites.verdicts import AFTER_LEADER_CHANGE, assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
 
@@ -26,49 +25,6 @@ STEPS = [
     ("cpu_limit(1)", 3),
     ("host_vanish(crash=on)", 4),
 ]
-
-
-NETWORKS = [
-    "latency(ms=200,jitter=50)",
-    "packet_loss(percent=5)",
-    "bandwidth(kbit=500)",
-    "address_change",
-]
-HOSTS = ["clock_jump", "host_vanish", "cpu_limit", "partition(shape=ring)"]
-
-
-@pytest.mark.parametrize(
-    ("faults", "flags"),
-    [
-        (NETWORKS, ["--duration", "90s"]),
-        (
-            NETWORKS + HOSTS,
-            ["--racks", "3", "--consumer-config", "client.rack=b", "--duration", "75s"],
-        ),
-    ],
-    ids=["networks", "with hosts and racks"],
-)
-def test_every_fault_is_confirmed_and_the_run_is_valid(tmp_path, faults, flags):
-    command = [
-        *CLI,
-        "run",
-        "--faults",
-        ",".join(faults),
-        *flags,
-        "--seed",
-        "1",
-        "--store",
-        tmp_path,
-    ]
-
-    result = subprocess.run(command, timeout=900, check=False)
-
-    verdict = json.loads((tmp_path / "latest" / "verdict.json").read_text())
-    due = assert_nothing_new(tmp_path / "latest", defects=AFTER_LEADER_CHANGE)
-    assert result.returncode == due.exit_code
-    assert len({fault["name"] for fault in verdict["faults"]}) == len(faults)
-    assert all(fault["proven"] for fault in verdict["faults"])
-    assert bool(verdict["situations"]["read-from-follower"]["count"]) == ("--racks" in flags)
 
 
 @pytest.fixture

@@ -23,10 +23,8 @@ from faults.scheduling.targets import Receivers
 from harness.core.cluster import Lease, TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import ClusterBroken
-from harness.core.hit import recorded_hits
 from harness.core.proxy_rule import AgentRule
 from harness.core.wait import pause, wait_until
-from harness.journals.faults import read_faults
 from kafka_chaos import Chaos, launch
 from tests.scenarios import configured
 from tests.suites.witnesses import READY, ends, packet_filter, produce
@@ -290,27 +288,6 @@ def test_request_faults_work_on_a_users_compose_file(foreign_image, monkeypatch)
         assert_confirmed(custom, ResponseDrop("Fetch", listener="replication"))
 
 
-def test_on_request_partitions_the_broker_that_received_the_request(run_scenario):
-    result = run_scenario(
-        "search",
-        seed=2,
-        duration_s=30,
-        workload_name="consumer_group",
-        cluster={"controllers": 3},
-        faults=("request_hold(api=OffsetCommit)", "partition"),
-        patterns=("on_request",),
-    )
-
-    held, partition, *_ = read_faults(result.run_dir.path)
-    (hit,) = recorded_hits(held.details("heal"))
-    assert partition.victims == {hit.node}
-    assert hit.details["hit_ns"] < partition.decided_ns < held.healed_ns
-    assert partition.was_observed("inject")
-    name = "metadata-divergence"
-    assert result.report.checkers[name] == "ran" or name in result.report.ruled_out
-    assert "metadata-divergence" not in result.report.anomalies
-
-
 def test_a_sweep_without_a_client_is_not_confirmed(cluster, leader):
     fault = ErrorSweep()
 
@@ -318,20 +295,3 @@ def test_a_sweep_without_a_client_is_not_confirmed(cluster, leader):
         cluster.await_full_isr([READY], timeout_s=60)
 
     assert is_direct(cluster)
-
-
-def test_transactions_survive_every_error_and_stop_only_after_fatal_ones(run_scenario):
-    result = run_scenario(
-        "mixed",
-        seed=1,
-        duration_s=48,
-        workload_name="transactional",
-        faults=("error_sweep",),
-        hold_s=(40, 40),
-    )
-
-    cells = result.report.error_table
-    assert result.report.verdict.name == "VALID"
-    assert {"Produce", "Fetch", "EndTxn"} <= {c.api for c in cells if c.outcome == "went on"}
-    assert "fatal" in {cell.kind for cell in cells if cell.outcome == "stopped"}
-    assert set(result.report.anomalies["client-gave-up"].kinds) == {"injected"}

@@ -1,103 +1,19 @@
-"""Whole runs: what must hold holds, what must be lost is lost and found, to the last record."""
+"""Nightly campaigns on real clusters: their control, and their end by a signal."""
 
 import json
 import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
 from pathlib import Path
 
 import pyarrow.compute as pc
 import pyarrow.dataset as ds
 import pytest
 
-from kafka_chaos.campaigns.shared.single_run import RunResult
 from tests.suites.recorded import lost_records
-from tests.suites.verdicts import assert_nothing_new
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
-
-RunScenario = Callable[..., RunResult]
-
-
-def torn_transactions(run_dir: Path) -> set[tuple[int, int]]:
-    """Which transactions are there in part only, or although aborted: sets, no Spark."""
-    final = ds.dataset(run_dir / "history" / "final").to_table(columns=["value"])
-    there = set(final["value"].to_pylist())
-    found: dict[tuple[int, int], set[bool]] = {}
-    kinds: dict[tuple[int, int], str] = {}
-    for row in ds.dataset(run_dir / "history" / "txn").to_table().to_pylist():
-        kinds[row["process"], row["txn"]] = row["type"]
-    for row in ds.dataset(run_dir / "history" / "send").to_table().to_pylist():
-        if row["txn"] is None:
-            continue
-        key = (row["process"], row["txn"])
-        # What the client refused is no part of a transaction that was committed without it.
-        if row["type"] == kinds[key]:
-            found.setdefault(key, set()).add(row["value"] in there)
-    allowed = {"ok": ({True},), "fail": ({False},), "info": ({True}, {False})}
-    return {key for key, parts in found.items() if parts not in allowed[kinds[key]]}
-
-
-def summary(outcome: RunResult) -> str:
-    report = json.loads((outcome.run_dir.path / "verdict.json").read_text())
-    told = {name: report[name] for name in ("verdict", "reasons", "anomalies", "faults")}
-    return json.dumps(told, indent=2)[:20_000]
-
-
-def test_acks_all_survives_every_fault(run_scenario: RunScenario) -> None:
-    outcome = run_scenario("mixed", duration_s=48)  # a slot for each fault
-
-    verdict = json.loads((outcome.run_dir.path / "verdict.json").read_text())
-    assert outcome.verdict is assert_nothing_new(outcome.run_dir.path)
-    assert {fault["name"] for fault in verdict["faults"] if fault["proven"]} == {
-        "broker_kill",
-        "broker_pause",
-        "gc_pause",
-        "partition",
-    }
-    assert verdict["counts"]["acked"] > 10_000
-    assert lost_records(outcome.run_dir.path) == {}
-
-
-def test_acks_all_survives_the_faults_that_lose_records_with_acks_1(
-    run_scenario: RunScenario,
-) -> None:
-    outcome = run_scenario("leader_cut_and_kill", contract={"acks": "all"})
-
-    assert outcome.verdict is assert_nothing_new(outcome.run_dir.path)
-    assert lost_records(outcome.run_dir.path) == {}
-
-
-def test_transactions_are_whole_and_zombies_fenced(run_scenario: RunScenario) -> None:
-    outcome = run_scenario(
-        "mixed",
-        workload_name="transactional",
-        # Of the few transactions of a slow machine one at least has to be taken over; and a client
-        # that waits for a coordinator that was replaced gives up sooner than after a minute.
-        workload={"takeover_share": 0.3, "timeout_s": 20},
-        faults=("broker_kill", "partition"),
-        duration_s=32,
-    )
-
-    path = outcome.run_dir.path
-    # A coordinator that was replaced may know another state of a transaction than its client.
-    assert_nothing_new(path, undecided={("client-gave-up", "own"), ("client-gave-up", "state")})
-    # Whatever a known defect has broken, the verifier has found all of it.
-    found = ds.dataset(path / "anomalies").to_table().to_pylist()
-    broken = [row for row in found if row["kind"] != "read_uncommitted"]
-    lost = {row["value"] for row in broken if row["anomaly"] == "lost-write"}
-    assert set(lost_records(path)) == lost, summary(outcome)
-    values = {row["value"] for row in broken}
-    sends = ds.dataset(path / "history" / "send").to_table().to_pylist()
-    reported = {(send["process"], send["txn"]) for send in sends if send["value"] in values}
-    assert torn_transactions(path) <= reported, summary(outcome)
-    events = ds.dataset(path / "history" / "event").to_table().to_pylist()
-    taken = {(row["process"], row["op"]) for row in events if row["f"] == "takeover"}
-    fenced = {(row["process"], row["op"]) for row in events if row["f"] == "fenced"}
-    assert taken
-    assert fenced == taken
 
 
 def test_a_night_begins_with_the_control_and_finds_every_lost_record(tmp_path: Path) -> None:

@@ -1,6 +1,5 @@
 """Rolling restarts, upgrades and --kafka-dist on real clusters."""
 
-import hashlib
 import json
 import subprocess
 import sys
@@ -32,8 +31,8 @@ RUN = (sys.executable, "-m", "kafka_chaos", "run", "--seed", "1", "--rate", "200
 
 
 @pytest.fixture(scope="module")
-def tarball(request):
-    return release_tarball(DEFAULT_KAFKA, request.config.cache.mkdir("kafka-dist"))
+def tarball():
+    return release_tarball(DEFAULT_KAFKA)
 
 
 def leased(cluster, name):
@@ -49,18 +48,6 @@ def perform(cluster, operation, target):
     with chaos(operation, target, hold_s=300):
         pass
     return chaos.evidence[-1].details
-
-
-def valid_run(store, *flags):
-    done = subprocess.run(
-        [*RUN, "--store", str(store), "--json", "--brokers", "3", *flags],
-        capture_output=True,
-        text=True,
-        timeout=1200,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout)
 
 
 class WithoutSwitch:
@@ -121,29 +108,6 @@ def test_brokers_before_message_format_v2_are_upgraded_and_restarted(tmp_path):
         assert restarted[-1] == controller.node_id
         assert running(cluster) == ["2.8.2"] * 2
         assert all(len(cluster.exit_statuses(broker)) == 3 for broker in cluster.brokers)
-
-
-def test_an_upgrade_in_zookeeper_mode_under_load_is_valid(tmp_path):
-    faults = ("--faults", "upgrade(to=3.9.1,mixed_s=4)", "--duration", "30s")
-
-    verdict = valid_run(tmp_path, "--kafka", "2.8.2", *faults)
-
-    upgrade, *restarts = verdict["faults"]
-    assert upgrade["evidence"]["heal"]["details"]["protocol_version"] == "3.9.1"
-    protocols = [each["evidence"]["heal"]["details"]["protocol"] for each in restarts]
-    assert protocols == ["2.8"] * 3 + ["3.9"] * 3
-
-
-def test_a_rolling_restart_of_a_build_with_an_isolated_controller_is_valid(tarball, tmp_path):
-    faults = ("--faults", "rolling_restart", "--duration", "20s", "--controllers", "1")
-
-    verdict = valid_run(tmp_path, "--kafka-dist", str(tarball), *faults)
-
-    checksum = hashlib.sha512(tarball.read_bytes()).hexdigest()
-    run = json.loads((tmp_path / "latest" / "run.json").read_text())
-    assert verdict["kafka"] == f"{DEFAULT_KAFKA}+{checksum[:8]}"
-    assert run["cluster"]["kafka_dist_sha512"] == checksum
-    assert verdict["faults"][0]["evidence"]["heal"]["details"]["restarted"] == [1, 2, 3, 101]
 
 
 @pytest.mark.parametrize("fault", ["upgrade", "rolling_restart"])

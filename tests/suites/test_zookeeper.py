@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -18,10 +18,7 @@ from harness.cluster.docker.launch import launch
 from harness.core.cluster import Answer, Broker, Lease, TopicSpec
 from harness.core.deployment.spec import ClusterSpec
 from harness.core.errors import UsageError
-from harness.core.verdict import Verdict
 from harness.core.wait import wait_until
-from kafka_chaos.campaigns.shared.single_run import RunResult
-from tests.suites.recorded import lost_records
 from tests.suites.witnesses import (
     READY,
     await_connects,
@@ -74,25 +71,6 @@ def session_of(cluster: DockerCluster, broker: Broker) -> str | None:
     sessions = re.findall(r"^(0x\w+):\n((?:\t.*\n)+)", told, re.MULTILINE)
     place = f"\t/brokers/ids/{broker.node_id}\n"
     return next((session for session, nodes in sessions if place in nodes), None)
-
-
-# By night: the first trial of claim 1 is a whole run on the oldest Kafka as well.
-@pytest.mark.nightly
-def test_a_short_run_on_the_oldest_kafka_is_valid(run_scenario: Callable[..., RunResult]) -> None:
-    outcome = run_scenario(
-        "mixed", seed=3, cluster={"kafka": OLDEST}, faults=("broker_kill",), duration_s=25
-    )
-
-    folder = outcome.run_dir.path
-    verdict = json.loads((folder / "verdict.json").read_text())
-    assert outcome.verdict is Verdict.VALID, json.dumps(verdict)[:4000]
-    assert any(fault["proven"] for fault in verdict["faults"])
-    log = (folder / "cluster" / "broker-1" / "server.log").read_text()
-    assert f"Kafka version : {OLDEST}" in log
-    timeline = [json.loads(line) for line in (folder / "timeline.jsonl").read_text().splitlines()]
-    assert {line["topic"] for line in timeline} == {"orders"}
-    assert any(len(line["isr"]) < 3 for line in timeline), "the death was seen in ZooKeeper"
-    assert lost_records(folder) == {}
 
 
 def test_the_extra_controller_commands_and_holds_no_replica(cluster: DockerCluster) -> None:
@@ -336,22 +314,3 @@ def test_a_link_is_cut_between_two_old_brokers_alone(cluster: DockerCluster, lea
         healed = fault.heal(leased, pair)
 
     assert healed.observed
-
-
-@pytest.mark.nightly
-def test_the_loss_of_a_group_coordinator_is_seen_in_zookeeper_mode(run_scenario):
-    outcome = run_scenario(
-        "mixed",
-        seed=3,
-        cluster={"kafka": OLDEST},
-        workload_name="consumer_group",
-        faults=("broker_kill",),
-        targets=("leader_of(__consumer_offsets)",),
-        duration_s=34,
-    )
-
-    assert outcome.report.situations["group-coordinator-lost"]["count"] > 0
-    # Before 0.11 brokers allow unclean election by default, whatever the data topic sets.
-    assert outcome.run_dir.meta()["internal_topics"] == {
-        "__consumer_offsets": {"replication_factor": 3, "min_isr": 1, "unclean_election": True}
-    }

@@ -1,7 +1,6 @@
 """The definitions of failpoints, and how plans choose and store them."""
 
 import json
-import re
 from dataclasses import replace
 
 import pytest
@@ -20,20 +19,14 @@ from kafka_chaos.cli.scenario_file import read_scenario_file, scenario_text
 from kafka_chaos.configuration.descriptions import parse_fault, parse_step
 from kafka_chaos.configuration.failpoint_file import read_failpoints
 from kafka_chaos.configuration.fault_reference import updated_page
-from tests.documented import ROOT
+from tests.failpoint_page import PAGE, documented
 from tests.scenarios import configured, document_of
 
-PAGE = ROOT / "docs/reference/failpoints.md"
 POINTS = built_in_failpoints()
 ALL = ("crash_at", "pause_at", "io_error_at")
 MINORS = ["0.10.2", "0.11.0", "1.0", "1.1"] + [
     f"{major}.{minor}" for major, count in ((2, 9), (3, 10), (4, 6)) for minor in range(count)
 ]
-
-
-def documented(name):
-    """Return the YAML file that the page shows under that name."""
-    return re.search(rf"```yaml\n(# {name}\n.*?)```", PAGE.read_text(), re.DOTALL)[1]
 
 
 def steps_of(*faults, scenario="mixed", **overrides):

@@ -1,7 +1,6 @@
 """--kafka-patch: which jars are accepted, how runs are named, and that a change is noticed."""
 
 import hashlib
-import struct
 import subprocess
 import sys
 import zipfile
@@ -30,6 +29,7 @@ from kafka_chaos.configuration.stored_run import repeated
 from kafka_chaos.lab.claim import find_claim
 from kafka_chaos.lab.claim_run import ClaimRun
 from kafka_chaos.lab.variation import Variation
+from tests.class_files import NAME, class_file
 from tests.scenarios import configured, document_of, scenario_of
 from tests.unit.campaign_commands import run_until_interrupted
 from tests.unit.campaign_fixture import any_version, machine
@@ -37,14 +37,7 @@ from tests.unit.harness.core.test_distribution import VERSION, tarball
 
 __all__ = ["any_version", "machine"]
 
-NAME = "kafka/cluster/Partition"
 ENTRY = f"{NAME}.class"
-
-
-def class_file(name=NAME, *, java=17, number=1):
-    """Return the start of a class file whose constants are a long, the class and its name."""
-    pool = struct.pack(">BqBHBH", 5, number, 7, 4, 1, len(name)) + name.encode()
-    return struct.pack(">IHHH", 0xCAFEBABE, 0, 44 + java, 5) + pool + struct.pack(">HH", 1, 3)
 
 
 def write_jar(path, entries=None, *, number=1):
