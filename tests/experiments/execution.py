@@ -1,6 +1,7 @@
 """Starts a row as a user would, but in this process, so that rows share Spark and a cluster."""
 
 import io
+import logging
 import os
 import shlex
 import sys
@@ -39,6 +40,8 @@ def start(experiment: Experiment, folder: Path, execute: Callable[..., RunResult
     store = folder / "runs"
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
+        # With the handlers of pytest, the command would not send its log to the console.
+        patch.setattr(logging.root, "handlers", [])
         patch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
         for name, value in {"CI": "1", **experiment.variables}.items():
             patch.setenv(name, value)

@@ -27,6 +27,15 @@ def test_a_stale_row_has_no_plan(settings, tmp_path):
         runner_of(Experiment(**settings, expects=valid), tmp_path)
 
 
+def test_each_row_prints_its_warnings(tmp_path, capsys):
+    flags = "--consumer-config auto.offset.reset=latest"
+
+    for _ in range(2):
+        runner_of(Experiment(flags=flags, expects=valid), tmp_path)
+
+        assert capsys.readouterr().err.count("auto.offset.reset=latest") == 1
+
+
 @pytest.mark.parametrize(
     ("was_reused", "failures", "message"),
     [
