@@ -1,9 +1,11 @@
 """The rows of tests/experiments, without a cluster."""
 
 import json
+import shutil
 
 import pytest
 
+from harness.core.errors import EnvironmentBroken
 from tests.experiments import execution
 from tests.experiments.execution import SharedCluster, run_row, runner_of
 from tests.experiments.row import Experiment, valid
@@ -14,7 +16,12 @@ EXPERIMENTS = all_experiments()
 
 @pytest.mark.parametrize("name", EXPERIMENTS)
 def test_the_plan_of_a_row_can_be_built(name, tmp_path):
-    runner = runner_of(EXPERIMENTS[name], tmp_path)
+    try:
+        runner = runner_of(EXPERIMENTS[name], tmp_path)
+    except EnvironmentBroken:
+        if shutil.which("docker"):
+            raise
+        pytest.skip("needs docker compose")
 
     assert "steps" in json.loads(runner.run.plan_json(runner.seed))
 
