@@ -18,6 +18,7 @@ SCREENSHOT = chromium --headless $(if $(filter 0,$(shell id -u)),--no-sandbox) -
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+TIMED := $(BIN)/python -m pytest -p tests.cpu_time
 RECORDED := $(BIN)/python -m pytest -p tests.night.plugin -m nightly --verbose --durations=12
 BACKGROUND := $(BIN)/python -m tests.background
 # Limits the wait for a package index. macOS has no `timeout`.
@@ -45,7 +46,7 @@ gate-unit:
 	@$(BACKGROUND) 10 $(MAKE) --no-print-directory --jobs=1 lint unit UNIT_WORKERS=0
 
 # The output of the suites is shown at once, and that of any other target when it ends.
-gate-clusters: images clients
+gate-clusters: ready clients
 	@$(MAKE) --no-print-directory $(call sync,none) suites
 
 # For development: no Docker, and one Spark job that covers every checker.
@@ -77,17 +78,17 @@ definitions: $(INSTALLED)
 
 unit: definitions
 	@echo "== unit tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(UNIT_WORKERS) --dist=worksteal tests/unit
+	@$(TIMED) --quiet --numprocesses=$(UNIT_WORKERS) --dist=worksteal tests/unit
 
 # These mostly wait for librdkafka, so more workers than cores help.
 clients: $(INSTALLED)
 	@echo "== clients, against librdkafka's mock cluster"
-	@$(BIN)/pytest --quiet --numprocesses=4 --dist=worksteal tests/clients
+	@$(TIMED) --quiet --numprocesses=4 --dist=worksteal tests/clients
 
 # Each worker has one session. A file stays with its worker, and the slowest files are listed first.
 spark: $(INSTALLED)
 	@echo "== Spark tests"
-	@$(BIN)/pytest --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
+	@$(TIMED) --quiet --numprocesses=$(SPARK_WORKERS) --dist=loadfile --no-loadscope-reorder tests/spark
 
 checker-cases: $(INSTALLED)
 	@echo "== every checker on every test case"
@@ -95,7 +96,7 @@ checker-cases: $(INSTALLED)
 
 suites: $(INSTALLED)
 	@echo "== suites: real clusters, real faults"
-	@$(BIN)/pytest --durations=12 --chaos-seed=$(SEED) tests/suites examples/test_orders_survive.py
+	@$(TIMED) --durations=12 --chaos-seed=$(SEED) tests/suites
 
 lint: $(INSTALLED)
 	@echo "== style, import direction, types"

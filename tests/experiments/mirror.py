@@ -100,7 +100,6 @@ EXPERIMENTS = {
         files={"mirror.config": STRIMZI},
         expects=valid,
         checks=[keeps_no_secret, names_the_untested_setting, syncs_offsets, finds_each_injection],
-        is_core=True,
     ),
     "a connector that only copies is valid": Experiment(
         flags=WITH_FILE,

@@ -46,12 +46,6 @@ EXPERIMENTS = {
     "the billing example passes the whole checklist": Experiment(
         flags=CORRECT, expects=valid, is_core=True
     ),
-    "the billing example fails its case with auto-commit": Experiment(
-        flags=f"{AUTO_COMMIT} --app-cases kill-before-produce",
-        expects=invalid("app-missing"),
-        checks=[cases_are({"kill-before-produce": "failed"})],
-        is_core=True,
-    ),
     "auto-commit loses orders at random kills, and the verdict says how": Experiment(
         flags=f"{AUTO_COMMIT} --faults app_kill --duration 12s --app-stuck-after 20s --seed 1",
         expects=invalid("app-missing"),

@@ -115,6 +115,7 @@ def test_a_killed_broker_is_gone_and_comes_back_as_another_process(
     cluster.await_full_isr([READY], timeout_s=90)
 
 
+@pytest.mark.core
 def test_a_paused_broker_is_stopped_and_still_accepts_connections(
     victim: Broker, leased: Leased
 ) -> None:
@@ -153,6 +154,7 @@ def test_a_cut_off_broker_is_alive_and_unreachable_for_its_peers(
     await_connects(peer.container, host)
 
 
+@pytest.mark.core
 def test_latency_delays_kafkas_own_connections(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -346,6 +348,7 @@ def test_a_quiet_fault_between_two_followers_is_confirmed(cluster, victim, lease
 
 
 @pytest.mark.parametrize("direction", ["both", "to_client", "to_broker"])
+@pytest.mark.core
 def test_clients_that_are_cut_off_get_no_acknowledgement_and_brokers_notice_nothing(
     cluster: DockerCluster, victim: Broker, leased: Leased, direction: ClientDirection
 ) -> None:
@@ -385,6 +388,7 @@ def test_clients_that_are_cut_off_get_no_acknowledgement_and_brokers_notice_noth
         )
 
 
+@pytest.mark.core
 def test_a_stopped_broker_shuts_down_cleanly_and_restarts(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -419,6 +423,7 @@ def test_a_stopped_broker_shuts_down_cleanly_and_restarts(
     cluster.await_full_isr([READY], timeout_s=90)
 
 
+@pytest.mark.core
 def test_a_power_loss_removes_unflushed_records_and_replication_restores_them(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -468,6 +473,7 @@ def test_a_power_loss_of_all_brokers_loses_acknowledged_records(
     assert produce(cluster, READY, records=5) == min(cut) + 5
 
 
+@pytest.mark.core
 def test_a_living_brokers_tail_is_not_cut(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -505,6 +511,7 @@ def test_a_slow_shutdown_is_neither_confirmed_nor_forced(
     await_states(victim.container, ["S"])
 
 
+@pytest.mark.core
 def test_a_dropped_produce_response_makes_a_plain_producer_write_twice(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -524,6 +531,7 @@ def test_a_dropped_produce_response_makes_a_plain_producer_write_twice(
     assert "KC-" not in packet_filter(cluster, victim)
 
 
+@pytest.mark.core
 def test_a_failpoint_stalls_one_append_while_the_broker_keeps_running(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -574,6 +582,7 @@ def test_a_gc_pause_is_real_in_the_brokers_own_log(victim: Broker, leased: Lease
     assert collections() > before + 2
 
 
+@pytest.mark.core
 def test_a_gc_storm_larger_than_the_heap_leaves_the_broker_alive(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -687,6 +696,7 @@ def test_every_fault_heals_when_its_lease_expires(
     )
 
 
+@pytest.mark.core
 def test_a_reassignment_removes_a_replica_and_adds_it_again(
     cluster: DockerCluster, victim: Broker, leased: Leased
 ) -> None:
@@ -706,6 +716,7 @@ def test_a_reassignment_removes_a_replica_and_adds_it_again(
     assert log_end(cluster, victim, "reassigned") == 3
 
 
+@pytest.mark.core
 def test_a_brokers_own_mbeans_can_be_read(cluster: DockerCluster, victim: Broker) -> None:
     manager = "kafka.server:type=ReplicaManager,name="
 

@@ -37,6 +37,7 @@ def search(folder, flags):
     return json.loads(done.stdout), done.returncode
 
 
+@pytest.mark.core
 def test_lanes_share_a_cluster_and_its_real_faults_and_one_job_verifies_them(tmp_path):
     designer = Designer(configure, settings(duration_s=8.0))
     chain = ClientFaults("drop move@1 error@2 restart:0.5")

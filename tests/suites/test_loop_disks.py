@@ -21,6 +21,7 @@ SPEC = ClusterSpec(brokers=1, disk_mib=64)
 LEASE = Lease(fault_id="1", hold_s=60, limit_s=120)
 
 
+@pytest.mark.core
 def test_disks_are_mounted_only_in_their_broker_and_are_removed_even_when_frozen(tmp_path):
     host_mounts = host_loop_mounts()
     cluster = launch(SPEC, run="suite-loop-disks", folder=tmp_path, say=print)

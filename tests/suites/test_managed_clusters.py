@@ -85,6 +85,7 @@ def assert_both_variants(cluster, folder):
 
 
 class TestOneBrokerWithOAuth:
+    @pytest.mark.core
     def test_a_failover_is_imitated_and_the_program_is_valid(self, single, tmp_path):
         done = run_on(single, tmp_path, BILLING, "--app-cases", "leader-deposed")
 

@@ -11,6 +11,7 @@ pytestmark = pytest.mark.docker
 SHORT = "--brokers 1 --replication-factor 1 --min-isr 1 --faults mirror_cut --duration 12s"
 
 
+@pytest.mark.core
 def test_the_current_release_is_valid(tmp_path):
     done = execute(*CLI, "run", "--mirror-maker", "4.4.0", *SHORT.split(), "--store", tmp_path)
 

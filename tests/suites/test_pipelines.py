@@ -14,6 +14,7 @@ FLAGS = (
 )
 
 
+@pytest.mark.core
 def test_only_the_stage_with_a_bug_is_named(tmp_path, monkeypatch):
     monkeypatch.chdir(EXAMPLES.parent)
     (file := tmp_path / "scenario.yaml").write_text(example_with_bug("bookkeeping"))

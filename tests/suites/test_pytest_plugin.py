@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.suites.commands import EXAMPLES
 from tests.suites.leftovers import left_behind
 
 pytestmark = [pytest.mark.docker, pytest.mark.nightly]
@@ -99,3 +100,10 @@ def test_the_tests_of_a_module_share_a_cluster(tmp_path: Path) -> None:
 
     assert "2 passed" in done.stdout, done.stdout + done.stderr
     assert len(set(re.findall(r"BOOTSTRAP (127\S+)", done.stdout))) == 1
+
+
+@pytest.mark.core
+def test_the_example_suite_passes(tmp_path: Path) -> None:
+    done = run_suite(tmp_path, str(EXAMPLES / "test_orders_survive.py"))
+
+    assert (done.returncode, "2 passed" in done.stdout) == (0, True), done.stdout + done.stderr

@@ -34,6 +34,7 @@ def relay_run(folder, *flags, abandons=""):
 
 
 @pytest.mark.program
+@pytest.mark.core
 def test_a_service_fails_only_the_outage_that_it_does_not_retry(tmp_path):
     cases = ("--app-cases", "endpoint-fails,dependency-reset")
 

@@ -23,6 +23,7 @@ from tests.suites.leftovers import labels_of, left_behind
 pytestmark = pytest.mark.docker
 
 
+@pytest.mark.core
 def test_a_reset_removes_what_a_program_left_and_refuses_changed_brokers(kafka_cluster):
     cluster, topic = kafka_cluster, TopicSpec(name="left", partitions=1, replication_factor=3)
     config = {**cluster.access.config(), "log_level": 0}

@@ -73,6 +73,7 @@ def session_of(cluster: DockerCluster, broker: Broker) -> str | None:
     return next((session for session, nodes in sessions if place in nodes), None)
 
 
+@pytest.mark.core
 def test_the_extra_controller_commands_and_holds_no_replica(cluster: DockerCluster) -> None:
     # Whose znodes are there need not have leaders yet.
     cluster.await_full_isr([READY, "__consumer_offsets"], timeout_s=60)
@@ -87,6 +88,7 @@ def test_the_extra_controller_commands_and_holds_no_replica(cluster: DockerClust
     assert all(state.leader_epoch is not None for state in states.values())
 
 
+@pytest.mark.core
 def test_the_effective_configuration_is_read_from_an_old_brokers_log(
     cluster: DockerCluster,
 ) -> None:
@@ -103,6 +105,7 @@ def test_the_effective_configuration_is_read_from_an_old_brokers_log(
         cluster.admin.elect_leader(READY, 0, unclean=True)
 
 
+@pytest.mark.core
 def test_an_old_brokers_mbeans_can_be_read(cluster: DockerCluster) -> None:
     name = "kafka.server:type=ReplicaManager,name=PartitionCount"
 
@@ -111,6 +114,7 @@ def test_an_old_brokers_mbeans_can_be_read(cluster: DockerCluster) -> None:
     assert found[name] >= 1
 
 
+@pytest.mark.core
 def test_a_cut_of_the_controller_listener_ends_the_session_only(
     cluster: DockerCluster, leased: Any
 ) -> None:
@@ -131,6 +135,7 @@ def test_a_cut_of_the_controller_listener_ends_the_session_only(
         assert fault.heal(leased, [victim]).observed
 
 
+@pytest.mark.core
 def test_a_broker_started_before_its_old_session_ends_comes_up(
     cluster: DockerCluster, leased: Any
 ) -> None:
@@ -163,6 +168,7 @@ def test_a_broker_started_before_its_old_session_ends_comes_up(
     wait_until(comes_up_early, timeout_s=180, what="a start within six seconds of the death")
 
 
+@pytest.mark.core
 def test_zookeeper_can_die_and_come_back(cluster: DockerCluster, leased: Any) -> None:
     keeper = zookeeper_of(cluster)
 
@@ -203,6 +209,7 @@ def test_a_power_loss_cuts_message_sets_at_their_boundaries(
     )
 
 
+@pytest.mark.core
 def test_an_old_broker_does_a_controlled_shutdown(cluster: DockerCluster, leased: Any) -> None:
     victim = cluster.brokers[0]
 
