@@ -1,5 +1,7 @@
-"""What tests of the command line share."""
+"""What the unit tests share."""
 
+import gc
+import itertools
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -10,6 +12,21 @@ from harness.cluster import outside_cluster
 from kafka_chaos.cli import main as cli
 
 Invoke = Callable[..., tuple[int, str, str]]
+
+_folder_numbers = itertools.count()
+
+
+@pytest.fixture
+def tmp_path(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Pytest's own fixture lists the thousands of earlier folders to number a new one."""
+    return tmp_path_factory.mktemp(f"test-{next(_folder_numbers)}", numbered=False)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _short_garbage_collections() -> None:
+    """Keep what earlier files have imported and cached out of this file's collections."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -1,6 +1,5 @@
 """Benchmarks exit with 1 for a regression or a wrong result."""
 
-import re
 from importlib import import_module
 from inspect import signature
 from pathlib import Path
@@ -9,7 +8,7 @@ import pytest
 
 from tests.bench import verify
 from tests.bench._goals import RECORDED, Goal, against_record, exit_code
-from tests.documented import ROOT
+from tests.night.test_benchmarks import BENCHMARKS
 
 
 @pytest.mark.parametrize(
@@ -57,12 +56,8 @@ def test_a_ratio_fails_only_beyond_the_margin_of_its_record(kind, measured, code
 BENCHES = {path.stem for path in Path(verify.__file__).parent.glob("[a-z]*.py")}
 
 
-def test_the_makefile_lists_only_existing_benchmarks() -> None:
-    makefile = ROOT / "Makefile"
-    listed = re.search(r"^BENCHES \?= (.+)$", makefile.read_text(encoding="utf-8"), re.M)
-
-    assert listed is not None
-    assert {name.replace("-", "_") for name in listed[1].split()} <= BENCHES
+def test_the_nightly_tests_list_only_existing_benchmarks() -> None:
+    assert {name.replace("-", "_") for name in BENCHMARKS} <= BENCHES
 
 
 @pytest.mark.parametrize("name", sorted(BENCHES))
