@@ -7,7 +7,7 @@ from harness.core.app.model import id_of
 from harness.core.app.queries import Queries
 from harness.journals.output_checks import check_line, why_blind
 from tests.spark.result_runs import queries_on
-from tests.tiers import in_gate
+from tests.tiers import in_core
 from verifiers.facts.results.damage import check_outputs
 
 ORDERS = [{"id": id_of(SAMPLE_RUN, n), "cents": 10 + n} for n in range(3)]
@@ -28,6 +28,7 @@ def check(spark, tmp_path):
     return check
 
 
+@pytest.mark.core
 def test_all_copies_are_compared_in_one_job(check, spark):
     tracker = spark.sparkContext.statusTracker()
     spark.sparkContext.setJobGroup("damage", "")
@@ -47,7 +48,7 @@ def test_all_copies_are_compared_in_one_job(check, spark):
 
 @pytest.mark.parametrize(
     ("queries", "out", "noticed"),
-    in_gate(
+    in_core(
         1,
         [
             (
@@ -90,7 +91,7 @@ def test_the_result_says_what_the_queries_would_notice(check, queries, out, noti
 
 @pytest.mark.parametrize(
     ("expected", "actual"),
-    in_gate(
+    in_core(
         1,
         [
             (ROWS, "SELECT id, o.cents FROM orders o LEFT JOIN out USING (id)"),
@@ -106,7 +107,7 @@ def test_queries_that_would_not_notice_the_loss_of_the_output_are_refused(check,
 
 @pytest.mark.parametrize(
     ("audit", "required", "is_refused"),
-    in_gate(
+    in_core(
         1,
         [
             (ORDERS, None, True),
@@ -138,7 +139,7 @@ def on_both(query):
 
 @pytest.mark.parametrize(
     "query",
-    in_gate(
+    in_core(
         2,
         [
             "SELECT DISTINCT cents div 20 FROM {}",
@@ -158,7 +159,7 @@ def test_queries_that_would_not_notice_one_lost_record_are_refused(check, query)
 
 @pytest.mark.parametrize(
     ("queries", "out"),
-    in_gate(
+    in_core(
         2,
         [
             (on_both("SELECT sum(cents) FROM {} WHERE cents > 54"), MANY),

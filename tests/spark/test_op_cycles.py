@@ -188,6 +188,7 @@ def agree(pasts: Sequence[Past], found: Sequence[list[Row]], *, ww_deps: bool) -
     return kinds
 
 
+@pytest.mark.core
 def test_cycles_agree_with_brute_force(drawn: list[Past], without: list[list[Row]]) -> None:
     kinds = agree(drawn, without[len(STORIES) :], ww_deps=False)
 

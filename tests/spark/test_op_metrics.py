@@ -224,6 +224,7 @@ for event in OTHERS["untimed"].events:
     del event["time"]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", LAG_STORIES)
 def test_the_worst_lag(name: str, told: Mapping[str, dict[str, Any]]) -> None:
     worst = told[name]["worst-realtime-lag"]
@@ -238,6 +239,7 @@ def test_the_worst_lag(name: str, told: Mapping[str, dict[str, Any]]) -> None:
     }
 
 
+@pytest.mark.core
 def test_lags_are_reported_by_process_and_by_key(told: Mapping[str, dict[str, Any]]) -> None:
     metrics = told["two processes and keys"]
 
@@ -255,6 +257,7 @@ def test_lags_are_reported_by_process_and_by_key(told: Mapping[str, dict[str, An
     assert metrics["worst-realtime-lag"] == by_process[0]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", ["untimed", "nothing", "causes"])
 def test_where_nothing_could_be_measured_there_is_no_lag(
     name: str, told: Mapping[str, dict[str, Any]]
@@ -268,6 +271,7 @@ def test_where_nothing_could_be_measured_there_is_no_lag(
     }
 
 
+@pytest.mark.core
 def test_values_are_counted_from_the_first_subscription_on(
     told: Mapping[str, dict[str, Any]],
 ) -> None:
@@ -279,6 +283,7 @@ def test_values_are_counted_from_the_first_subscription_on(
     assert told["causes"]["consume-counts"] == {"distribution": {}, "repeated": 0, "examples": []}
 
 
+@pytest.mark.core
 def test_errors_of_unknown_ops_are_counted(told: Mapping[str, dict[str, Any]]) -> None:
     assert told["causes"]["info-txn-causes"] == {
         "distinct": 4,
@@ -292,6 +297,7 @@ def test_errors_of_unknown_ops_are_counted(told: Mapping[str, dict[str, Any]]) -
     assert told["nothing"]["info-txn-causes"] == {"distinct": 0, "causes": []}
 
 
+@pytest.mark.core
 def test_an_unverifiable_history_is_not_measured(told: Mapping[str, dict[str, Any]]) -> None:
     assert told["torn"] == {}
 
@@ -414,6 +420,7 @@ def test_a_crash_is_reported_where_its_traceback_cannot_be_written(
     assert sentence.endswith("its traceback could not be saved (No such file or directory).")
 
 
+@pytest.mark.core
 def test_a_metric_that_crashes_says_so_and_leaves_the_verdict_alone(
     spark: SparkSession, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

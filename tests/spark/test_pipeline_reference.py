@@ -7,7 +7,7 @@ import pytest
 from harness.core.op import value_of
 from tests.spark.drawn_pipelines import draw
 from tests.spark.test_stories import verified
-from tests.tiers import in_gate
+from tests.tiers import in_core
 
 FIRST_SEED = int(os.environ.get("DRAWN_SEED", "0"))
 RULINGS = {"allowed": "permitted", "unattributed": "unknown"}
@@ -15,7 +15,7 @@ RULINGS = {"allowed": "permitted", "unattributed": "unknown"}
 
 @pytest.mark.parametrize(
     "seeds",
-    in_gate(1, [range(FIRST_SEED, FIRST_SEED + 12), range(FIRST_SEED + 12, FIRST_SEED + 132)]),
+    in_core(1, [range(FIRST_SEED, FIRST_SEED + 12), range(FIRST_SEED + 12, FIRST_SEED + 132)]),
     ids=["few", "many"],
 )
 def test_each_bug_names_its_stage_and_permitted_repeats_are_not_invalid(spark, tmp_path, seeds):

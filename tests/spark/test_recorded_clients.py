@@ -69,6 +69,7 @@ def test_a_record_that_is_missing_from_the_reads_of_a_history_is_lost(
     assert not verdict.anomalies["lost-write"].permitted
 
 
+@pytest.mark.core
 def test_records_are_verified_by_the_contract(spark: SparkSession) -> None:
     """A leader died: b was acknowledged at offset 1, which the next leader gave to c."""
     sent = [

@@ -9,7 +9,7 @@ import pytest
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
-from tests.tiers import in_gate
+from tests.tiers import in_core
 from verifiers.facts.app.results import _totals
 from verifiers.facts.results.changes import since
 from verifiers.facts.results.parsed import ParsedTopics
@@ -42,7 +42,7 @@ def compared(spark, tmp_path):
 
 @pytest.mark.parametrize(
     ("tolerance", "wrong"),
-    in_gate(
+    in_core(
         1,
         [
             ("0.5", [("who=1", "too-high", "x +0.6"), ("who=2", "too-low", "n -1")]),
@@ -69,11 +69,13 @@ def test_several_values_of_a_key_may_be_rounded_to_the_same_one(compared, last, 
     assert (compared((orders, out), queries=queries, tolerance="0.5") == [[]]) is is_right
 
 
+@pytest.mark.core
 def test_a_tolerance_for_an_unknown_column_is_refused(compared):
     with pytest.raises(UsageError, match=r"names total, but the columns .* are: who, n, x"):
         compared((rows((1, 1.0)), rows((1, 1.0))), tolerance="total=1")
 
 
+@pytest.mark.core
 def test_only_a_small_difference_in_a_32_bit_float_is_rounding(compared):
     expected = rows(*[(1, 17223199.0)] * 3, (1, 3000.1), (1, 3000.1), (1, math.inf))
     narrow = struct.unpack("f", struct.pack("f", 3000.1003))[0]
@@ -100,6 +102,7 @@ def test_a_wrong_row_that_drifts_keeps_its_signature_until_it_loses_more(compare
     assert first == second == third != last
 
 
+@pytest.mark.core
 def test_a_sum_that_starts_again_is_told_from_one_that_lacks_some_inputs(compared):
     before, after = rows(*[(100, 0.0)] * 4), rows(*[(300, 0.0)] * 3, (110, 0.0), (50, 0.0))
     actual = rows((200, 0.0), (280, 0.0), (60, 0.0), (100, 0.0), (10, 0.0))
@@ -116,6 +119,7 @@ def test_a_sum_that_lacks_far_more_than_it_had_has_not_started_again(compared):
     assert compared(*states, columns=["is_reset"])[1] == [(False,)]
 
 
+@pytest.mark.core
 def test_a_binary_double_is_read_exactly(compared):
     numbers = [8.25, -7.1, 0.0, 1e-9, 3e15, math.inf]
     out = [(b"%d" % who, struct.pack(">d", x)) for who, x in enumerate(numbers)]
@@ -144,7 +148,7 @@ ORDERS = [
 
 @pytest.mark.parametrize(
     "expect",
-    in_gate(
+    in_core(
         1,
         [
             "SELECT key, n, time FROM (SELECT key, n, timestamp AS time FROM latest_orders)",
@@ -155,7 +159,7 @@ ORDERS = [
         ],
     ),
 )
-@pytest.mark.parametrize("size", in_gate(1, [1, FEW_ROWS]))
+@pytest.mark.parametrize("size", in_core(1, [1, FEW_ROWS]))
 def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect, size):
     given = Queries(expect=expect, actual="SELECT 1 FROM out")
     own, (whole,) = queries_on(spark, tmp_path, given, {"orders": ORDERS, "out": []})
@@ -172,6 +176,7 @@ def test_a_topic_that_is_parsed_once_gives_the_same_rows(spark, tmp_path, expect
     assert results[0][0] != results[0][3]
 
 
+@pytest.mark.core
 def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, tmp_path):
     union = "SELECT count(n) FROM (TABLE orders UNION TABLE orders)"
     given = Queries(expect=union, actual="SELECT n FROM out")
@@ -182,6 +187,7 @@ def test_a_query_that_reads_columns_without_naming_them_is_compared_too(spark, t
         assert own.compare(compared).differences.isEmpty()
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("selected", "is_ordered"),
     [
@@ -198,6 +204,7 @@ def test_a_query_that_depends_on_the_order_of_rows_is_recognised(spark, selected
     assert reads.is_ordered is is_ordered
 
 
+@pytest.mark.core
 def test_each_wrong_row_of_a_key_counts_once(spark):
     found = [("a", 1, True)] * 3 + [("a", 2, True)] * 2 + [("b", 2, False)]
     wrong = spark.createDataFrame(found, "row string, time_ns long, is_left boolean")

@@ -11,7 +11,7 @@ from harness.core.app.model import FEED, id_of
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
-from tests.tiers import in_gate
+from tests.tiers import in_core
 from verifiers.facts.results.functions import PERMITTED_FUNCTIONS
 from verifiers.facts.results.samples import compare_samples, warnings
 from verifiers.spark.session import tuned
@@ -36,6 +36,7 @@ def compare(spark, tmp_path):
     return compare
 
 
+@pytest.mark.core
 def test_an_aggregate_is_compared_by_its_group_with_the_latest_record_of_each_key(compare):
     orders = [*ORDERS, {"who": 3, "n": 1}, {"who": 4, "n": 1}]
     totals = [(b"1", 5), (b"1", 11), (b"2", 9), (b"3", 1), (b"3", None), (b"4", -1), (b"5", 2)]
@@ -49,6 +50,7 @@ def test_an_aggregate_is_compared_by_its_group_with_the_latest_record_of_each_ke
     ]
 
 
+@pytest.mark.core
 def test_a_fraction_may_differ_only_by_rounding(compare):
     orders = [{"id": n, "price": p} for n, p in enumerate((0.3, 0.0000005, 19.99, 1.5))]
     paid = enumerate((0.1 + 0.2, 0.0000005 - 1e-22, 20.0, 1.5))
@@ -61,6 +63,7 @@ def test_a_fraction_may_differ_only_by_rounding(compare):
     ]
 
 
+@pytest.mark.core
 def test_a_small_amount_is_not_lost_in_the_error_of_a_sum(compare):
     amounts = {1: [0.5, 0.0000012], 2: [0.1] * 3000, 3: [1000.1, 2000.2, -3000.3], 4: [0.5, 1e-8]}
     orders = [{"who": who, "n": n} for who, own in amounts.items() for n in own]
@@ -73,6 +76,7 @@ def test_a_small_amount_is_not_lost_in_the_error_of_a_sum(compare):
     ]
 
 
+@pytest.mark.core
 def test_the_rounding_of_a_query_is_not_the_programs(compare):
     queries = "SELECT who, n / 3.0 AS third FROM orders", "SELECT who, third FROM out"
     out = [{"who": each["who"], "third": each["n"] / 3} for each in ORDERS]
@@ -80,6 +84,7 @@ def test_the_rounding_of_a_query_is_not_the_programs(compare):
     assert compare(*queries, orders=ORDERS, out=out) == []
 
 
+@pytest.mark.core
 def test_fractions_in_structs_and_arrays_may_differ_by_rounding_too(compare):
     orders = [{"id": n, "p": {"all": [0.3, 1.0]}} for n in (1, 2)]
     out = [{"id": 1, "p": {"all": [0.1 + 0.2, 1.0]}}, {"id": 2, "p": {"all": [0.31, 1.0]}}]
@@ -89,6 +94,7 @@ def test_fractions_in_structs_and_arrays_may_differ_by_rounding_too(compare):
     assert {row[0][:4] for row in rows} == {"id=2"}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("copy", "kind"), [(0.0000005 - 3e-20, "repeated"), (0.1, "unexpected")])
 def test_a_repeated_fraction_may_be_rounded_the_other_way(compare, copy, kind):
     orders = [{"id": 1, "p": 0.0000005}]
@@ -99,6 +105,7 @@ def test_a_repeated_fraction_may_be_rounded_the_other_way(compare, copy, kind):
     assert [row[1] for row in rows] == [kind]
 
 
+@pytest.mark.core
 def test_text_that_is_not_of_the_expected_type_differs_even_from_null(compare):
     orders = [{"id": n, "off": off} for n, off in enumerate((5, None, None, None))]
     out = [{"id": n, "off": off} for n, off in enumerate(("5", None, "99.50", "ERROR"))]
@@ -110,6 +117,7 @@ def test_text_that_is_not_of_the_expected_type_differs_even_from_null(compare):
     ]
 
 
+@pytest.mark.core
 def test_binary_keys_and_windows_are_columns_and_a_field_hides_the_name_of_another(compare):
     def windowed(key, start_ms):
         return key.to_bytes(4, signed=True) + start_ms.to_bytes(8)
@@ -129,6 +137,7 @@ def test_binary_keys_and_windows_are_columns_and_a_field_hides_the_name_of_anoth
     assert compare(expect, actual, closing_ms=500_000, **tables) == []
 
 
+@pytest.mark.core
 def test_a_filter_must_pass_exactly_the_inputs_that_match(compare):
     ids = [id_of(SAMPLE_RUN, n) for n in range(6)]
     feed = [(None, {"id": ids[n], "n": n}, {"is_unknown": n > 3}) for n in range(6)]
@@ -143,6 +152,7 @@ def test_a_filter_must_pass_exactly_the_inputs_that_match(compare):
     ]
 
 
+@pytest.mark.core
 def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
     feed = [*ORDERS, *((None, {"who": 1, "n": n}, {"is_unknown": True}) for n in (4, -4))]
     out = [{"who": 1, "total": 15}, {"who": 2, "total": 11}]
@@ -152,6 +162,7 @@ def test_unconfirmed_inputs_that_cancel_out_still_explain_a_difference(compare):
     assert [row[:2] for row in rows] == [("who=1", "unconfirmed"), ("who=2", "too-high")]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("query", "message"),
     [
@@ -195,6 +206,7 @@ def test_a_query_can_only_read_the_tables(compare, tmp_path, query, message):
     assert not (tmp_path / "file").exists()
 
 
+@pytest.mark.core
 def test_a_query_sees_no_variable_and_leaves_no_view(compare, spark):
     rows = compare("SELECT DISTINCT '${env:PATH}' AS p FROM orders", "SELECT key FROM out")
 
@@ -202,6 +214,7 @@ def test_a_query_sees_no_variable_and_leaves_no_view(compare, spark):
     assert not spark._jsparkSession.sessionState().catalog().getTempView("orders").isDefined()
 
 
+@pytest.mark.core
 def test_samples_check_as_much_of_a_query_as_an_unknown_output_allows(compare):
     assert len(compare(SUMS, "SELECT o.who, o.state.total FROM out o", is_sample=True)) == 2
     for wrong, message in (("who", "Select the same ones"), ("who, summ(total)", "summ")):
@@ -211,7 +224,7 @@ def test_samples_check_as_much_of_a_query_as_an_unknown_output_allows(compare):
 
 @pytest.mark.parametrize(
     "actual",
-    in_gate(
+    in_core(
         1,
         [
             "SELECT who, sum(o.n) FROM orders o LEFT JOIN out USING (who) GROUP BY who",
@@ -224,12 +237,14 @@ def test_samples_show_a_result_that_needs_no_output(compare, actual):
         compare(SUMS, actual, is_sample=True)
 
 
+@pytest.mark.core
 def test_samples_may_lack_the_rare_input_that_a_query_counts(compare):
     queries = "SELECT count(*) FROM orders WHERE n > 99", "SELECT count(*) FROM out"
 
     assert compare(*queries, is_sample=True) == []
 
 
+@pytest.mark.core
 def test_a_column_in_double_quotes_is_refused_but_other_text_is_not(compare):
     with pytest.raises(UsageError, match="Write the column in backticks, as `who`"):
         compare(
@@ -240,6 +255,7 @@ def test_a_column_in_double_quotes_is_refused_but_other_text_is_not(compare):
     assert len(compare(expect, "SELECT a, b FROM out", is_sample=True)) == 3
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("column", "count"), [("key", 1), ("_key", 0)])
 def test_a_field_that_hides_the_key_gets_a_warning(spark, tmp_path, column, count):
     queries = Queries(expect=f"SELECT {column} FROM orders", actual="SELECT key FROM out")
@@ -249,6 +265,7 @@ def test_a_field_that_hides_the_key_gets_a_warning(spark, tmp_path, column, coun
     assert ["write `_key`" in each for each in warnings(own, compared)] == [True] * count
 
 
+@pytest.mark.core
 def test_no_listed_function_is_of_a_kind_that_reads_more_than_its_arguments(spark):
     names = (name for name in PERMITTED_FUNCTIONS if spark.catalog.functionExists(name))
     parse = spark._jsparkSession.sessionState().sqlParser().parseFunctionIdentifier
@@ -259,6 +276,7 @@ def test_no_listed_function_is_of_a_kind_that_reads_more_than_its_arguments(spar
     assert [each for each in classes if re.search("xml|Reflect|Current|Rand|InputFile", each)] == []
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("written", "kinds"), [((1, 2, 3), []), ((1, 2, 2, 3), []), ((1, 3), ["missing"])]
 )
@@ -270,6 +288,7 @@ def test_a_program_may_keep_or_drop_the_copy_of_an_input(compare, written, kinds
     assert [row[1] for row in rows] == kinds
 
 
+@pytest.mark.core
 def test_equal_inputs_of_different_times_are_no_copies(compare):
     orders = [(None, {"who": 1, "n": 5}, {"time_ms": time_ms}) for time_ms in (1, 2)]
 
@@ -278,6 +297,7 @@ def test_equal_inputs_of_different_times_are_no_copies(compare):
     assert [row[1] for row in rows] == ["too-low"]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("times", "kinds"), [(1, []), (2, []), (3, ["repeated"])])
 def test_a_filter_may_pass_on_the_copy_of_an_input(compare, times, kinds):
     order = {"id": id_of(SAMPLE_RUN, 1), "n": 5}

@@ -7,7 +7,7 @@ import pytest
 from harness.core.app.queries import Queries
 from harness.core.errors import UsageError
 from tests.spark.result_runs import queries_on
-from tests.tiers import in_gate
+from tests.tiers import in_core
 from verifiers.spark.session import tuned
 
 SUM = "SELECT sum(n) FROM out"
@@ -34,7 +34,7 @@ def later(spark, tmp_path):
 
 @pytest.mark.parametrize(
     "record",
-    in_gate(
+    in_core(
         1,
         [
             b'{"n": 0, "cen',
@@ -50,6 +50,7 @@ def test_a_broken_record_is_a_difference_although_the_sum_is_right(later, record
     assert later(SUM, {"n": 5}, record) == {"unreadable": record.decode()}
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("record", "kinds"), [(b'{"n": 0, "cen', {"unreadable"}), (b'{"n": 0}', set())]
 )
@@ -59,7 +60,7 @@ def test_a_run_that_did_not_count_its_broken_records_gets_the_same_result(later,
 
 @pytest.mark.parametrize(
     ("actual", "first", "extra"),
-    in_gate(
+    in_core(
         1,
         [
             pytest.param(SUM, {"n": 5}, {"n": 0.0}, id="an integer becomes a fraction"),
@@ -82,7 +83,7 @@ def test_a_change_that_the_query_can_read_is_no_difference(later, actual, first,
 
 @pytest.mark.parametrize(
     ("actual", "first", "extra"),
-    in_gate(
+    in_core(
         1,
         [
             ("SELECT sum(s.n) FROM out", {"s": {"n": 5}}, {"s": "ERROR"}),
@@ -106,10 +107,12 @@ def test_a_value_of_another_type_is_a_difference_and_does_not_fail_the_query(
     assert "unreadable" in later(actual, first, extra)
 
 
+@pytest.mark.core
 def test_a_wrong_sum_is_still_found_beside_an_unreadable_record(later):
     assert set(later(SUM, {"n": 5}, {"n": "n/a"}, sent=[{"n": 1}])) == {"too-low", "unreadable"}
 
 
+@pytest.mark.core
 def test_an_input_that_the_query_cannot_convert_is_not_the_fault_of_the_program(later):
     with pytest.raises(UsageError, match="--app-expect fails"):
         later(SUM, {"n": 5}, {"n": 0}, expect="SELECT sum(int(n)) FROM orders", sent=[{"n": "x"}])

@@ -165,6 +165,7 @@ def test_verifying_again_gives_the_same_verdict(
     assert second.verdict is Verdict.INVALID
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("name", ["good", "lost"])
 def test_a_long_history_is_verified_the_same_by_digests_and_exactly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, judged: Mapping[str, Judged], name: str
