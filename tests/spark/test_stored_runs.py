@@ -30,7 +30,7 @@ from tests.stored_runs import (
     unpack,
 )
 
-pytestmark = [pytest.mark.spark, pytest.mark.usefixtures("spark")]
+pytestmark = [pytest.mark.core, pytest.mark.usefixtures("spark")]
 
 
 def _outcome(verdict):
