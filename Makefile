@@ -35,7 +35,7 @@ run: ready
 	@$(BIN)/kafka-chaos run $(ARGS)
 
 # Three jobs run at once. The tests of clients and clusters depend on timing and mostly wait, so
-# they have priority. The other two jobs are one process each, and the longer one gets more CPU.
+# they have priority. Spark is one process and comes next. The unit tests fill both cores at the end.
 test: $(INSTALLED)
 	@$(MAKE) --no-print-directory --jobs $(call sync,target) gate-spark gate-unit gate-clusters
 
@@ -43,7 +43,7 @@ gate-spark:
 	@$(BACKGROUND) 5 $(MAKE) --no-print-directory spark SPARK_WORKERS=0
 
 gate-unit:
-	@$(BACKGROUND) 10 $(MAKE) --no-print-directory --jobs=1 lint unit UNIT_WORKERS=0
+	@$(BACKGROUND) 10 $(MAKE) --no-print-directory --jobs=1 lint unit
 
 # The output of the suites is shown at once, and that of any other target when it ends.
 gate-clusters: ready clients
