@@ -83,10 +83,27 @@ def group_ids(access: Access) -> list[str]:
         return [group["group_id"] for group in client.list_groups()]
 
 
+def _description(client: Any, group: str) -> Any:  # noqa: ANN401 (kafka-python has no types)
+    """Describe a group of any protocol. Only the members of consumer groups have an assignment.
+
+    kafka-python decodes every member as a consumer, which can raise for a worker of Connect.
+    """
+    decode = type(client)._describe_groups_process_response
+
+    def decode_consumers(response: Any) -> Any:  # noqa: ANN401
+        for described in response.groups:
+            for member in described.members if described.protocol_type != "consumer" else ():
+                member.member_metadata = member.member_assignment = b""
+        return decode(client, response)
+
+    client._describe_groups_process_response = decode_consumers
+    return client.describe_groups([group])[group]
+
+
 def group_members(access: Access, group: str) -> dict[str, bool]:
     """Return whether each member of a classic group is static, by id. Joining members count."""
     with _connected(access, "describe a group") as client:
-        described = client.describe_groups([group])[group]
+        described = _description(client, group)
     if described["error"]:
         raise ClusterBroken(f"Could not describe the group {group}: {described['error']}")
     return {each["member_id"]: bool(each.get("group_instance_id")) for each in described["members"]}
@@ -95,14 +112,13 @@ def group_members(access: Access, group: str) -> dict[str, bool]:
 def classic_membership(access: Access, group: str) -> Membership | None:
     """Return the members of a group; None unless it has the classic protocol."""
     with _connected(access, "describe a group") as client:
-        described = client.describe_groups([group])[group]
+        described = _description(client, group)
     if "GroupIdNotFound" in (described["error"] or "") or described["group_state"] == "Dead":
         return None
     if described["error"]:
         raise ClusterBroken(f"Could not describe the group {group}: {described['error']}")
 
     def partitions(assignment: object) -> frozenset[Partition]:
-        # The assignments of other kinds of groups, such as those of Connect, stay encoded.
         topics = assignment["assigned_partitions"] if isinstance(assignment, dict) else ()
         return frozenset((each["topic"], n) for each in topics for n in each["partitions"])
 
@@ -135,7 +151,7 @@ def delete_groups(access: Access, prefix: str | tuple[str, ...] = "") -> list[st
                 MemberToRemove(
                     member_id=each["member_id"], group_instance_id=each.get("group_instance_id")
                 )
-                for each in client.describe_groups([group])[group]["members"]
+                for each in _description(client, group)["members"]
             ]
             if members:
                 client.remove_group_members(group, members)
