@@ -37,6 +37,8 @@ EFFECT_S = 45.0
 
 _MISSES = 3
 _COMMITS = 3
+_REBALANCES = 3
+"""Some programs fetch their offsets all the time, so an attempt waits for no more replays."""
 _REASSIGNMENT_S = 10.0
 _BACKLOG_S = 1.0
 
@@ -94,6 +96,7 @@ class Attempts:
     announce: Callable[[Tried, str], str]
     await_cluster: Callable[[], Steps[bool]]
     obstacle: str = ""
+    _replayed_fetches: dict[str, int] = field(default_factory=dict)
 
     def evidence(self, tried: Tried) -> CaseEvidence:
         app = tried.app
@@ -108,6 +111,8 @@ class Attempts:
         if need == "errors" and not lacks:
             return ""
         for number in count():
+            if need == "no-replay" or (need, part) == ("errors", "Produce"):
+                yield from self._await_replay(app)
             hangs, began_ns, attempts = (
                 len(self.path.recovery.hangs),
                 self.now_ns(),
@@ -138,6 +143,19 @@ class Attempts:
             if not is_closer:
                 yield Report([f"case {tried.label} missed: {missed}"])
         return missed
+
+    def _await_replay(self, app: AppSession) -> Steps[None]:
+        """After a rebalance, wait until the program has passed the inputs that it reads again.
+
+        An error that hit only their repeated outputs would lose nothing, whatever the program did.
+        """
+        for _ in range(0 if app.spec.queries else _REBALANCES):
+            fetches = app.traffic().requests.get("OffsetFetch", 0)
+            if fetches == self._replayed_fetches.get(app.spec.name, 0):
+                return
+            self._replayed_fetches[app.spec.name] = fetches
+            has_passed = partial(_has_processed, app, self.now_ns())
+            yield Wait(has_passed, EFFECT_S, "the program to pass the inputs that it reads again")
 
     def inject(
         self, tried: Tried, fault: Fault, victims: Sequence[Broker], part: str = ""
@@ -303,6 +321,10 @@ class Attempts:
             if (yield Wait(is_reassigned, _REASSIGNMENT_S, "the group to rebalance")):
                 yield CheckTakeover()
         return ""
+
+
+def _has_processed(app: AppSession, since_ns: int) -> bool:
+    return all(app.ledger.processed_since(since_ns))
 
 
 def _has_served(case: Case, attempt: Attempt) -> bool:

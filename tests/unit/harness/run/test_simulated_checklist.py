@@ -39,6 +39,19 @@ def test_a_program_is_invalid_if_it_has_a_bug_and_otherwise_valid(simulate, swit
     assert simulate(switches).result is (Verdict.INVALID if switches.bug else Verdict.VALID)
 
 
+def test_an_error_is_not_spent_on_inputs_that_the_previous_case_replays(simulate):
+    # The instance that `sigterm` has restarted joins its group just before the next case.
+    switches = Switches(
+        bug="ignores-one-error",
+        commit_s=4.0,
+        speed=151.9,
+        instances=2,
+        cases=("sigterm", "fatal-errors"),
+    )
+
+    assert simulate(switches).result is Verdict.INVALID
+
+
 def when(condition, action):
     """Return a hook that acts once, as soon as a condition holds."""
     done = []
