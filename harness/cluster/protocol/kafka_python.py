@@ -90,10 +90,11 @@ def _description(client: Any, group: str) -> Any:  # noqa: ANN401 (kafka-python 
     """
     decode = type(client)._describe_groups_process_response
 
-    def decode_consumers(response: Any) -> Any:  # noqa: ANN401
+    def decode_consumers(response: Any) -> Any:  # noqa: ANN401 (likewise)
         for described in response.groups:
-            for member in described.members if described.protocol_type != "consumer" else ():
-                member.member_metadata = member.member_assignment = b""
+            if described.protocol_type != "consumer":
+                for member in described.members:
+                    member.member_metadata = member.member_assignment = b""
         return decode(client, response)
 
     client._describe_groups_process_response = decode_consumers

@@ -118,14 +118,14 @@ class Attempts:
                 self.now_ns(),
                 len(tried.facts),
             )
-            fetches = app.traffic().requests.get("OffsetFetch", 0)
+            fetches = _offset_fetches(app)
             with self.path.matching.in_attempt():
                 missed = yield from self._attempt(tried, part, broker, number, began_ns)
                 # A rolling restart waits for the brokers, and not for their clients.
                 is_followed = broker is not None and not (is_last or missed)
                 problem = yield from self.settle(tried.label, began_ns, is_followed=is_followed)
             has_started = app.instances.since_start_s() * 1e9 < self.now_ns() - began_ns
-            has_fetched = app.traffic().requests.get("OffsetFetch", 0) > fetches
+            has_fetched = _offset_fetches(app) > fetches
             if len(tried.facts) > attempts and has_fetched and not has_started:
                 tried.facts[-1] = {**tried.facts[-1], REREAD: True}
                 tried.observed[tried.faults[-1]] = {
@@ -149,8 +149,10 @@ class Attempts:
 
         An error that hit only their repeated outputs would lose nothing, whatever the program did.
         """
-        for _ in range(0 if app.spec.queries else _REBALANCES):
-            fetches = app.traffic().requests.get("OffsetFetch", 0)
+        if app.spec.queries:
+            return
+        for _ in range(_REBALANCES):
+            fetches = _offset_fetches(app)
             if fetches == self._replayed_fetches.get(app.spec.name, 0):
                 return
             self._replayed_fetches[app.spec.name] = fetches
@@ -321,6 +323,11 @@ class Attempts:
             if (yield Wait(is_reassigned, _REASSIGNMENT_S, "the group to rebalance")):
                 yield CheckTakeover()
         return ""
+
+
+def _offset_fetches(app: AppSession) -> int:
+    """A member fetches its offsets after each rebalance that gives it partitions."""
+    return app.traffic().requests.get("OffsetFetch", 0)
 
 
 def _has_processed(app: AppSession, since_ns: int) -> bool:
