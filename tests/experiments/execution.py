@@ -12,13 +12,11 @@ from pathlib import Path
 import pytest
 
 from harness.cluster.pool import ClusterPool
-from harness.core.app.model import is_app_anomaly
-from harness.journals.operations import OPERATIONS_JOURNAL
 from harness.run.runner import Runner
 from kafka_chaos import runs
 from kafka_chaos.campaigns.shared import single_run
 from kafka_chaos.campaigns.shared.single_run import RunResult, run_and_verify
-from kafka_chaos.campaigns.shared.warm_runs import harms_data
+from kafka_chaos.campaigns.shared.warm_runs import harms_data, left_cluster_intact
 from kafka_chaos.cli import console
 from kafka_chaos.cli.commands import with_flag_spellings
 from kafka_chaos.cli.main import app
@@ -92,7 +90,7 @@ def run_and_check(experiment: Experiment, folder: Path, shared: SharedCluster) -
         experiment.check(outcome)
         if experiment.is_alone:
             assert left_behind(outcome.run_dir.path) == []
-        is_trusted = _cluster_was_correct(outcome)
+        is_trusted = left_cluster_intact(outcome.run_dir, outcome.report)
     finally:
         if not is_trusted:
             shared.close(say=print)
@@ -125,12 +123,6 @@ def _outcome_of(experiment: Experiment, folder: Path, shared: SharedCluster) -> 
     assert exit_code == result.verdict.exit_code
     text = " ".join(printed.getvalue().split())
     return Outcome(run_dir=result.run_dir, report=result.report, console=text, folder=folder)
-
-
-def _cluster_was_correct(outcome: Outcome) -> bool:
-    forbidden = [name for name, finding in outcome.report.anomalies.items() if finding.forbidden]
-    has_operations = (outcome.run_dir.path / OPERATIONS_JOURNAL).exists()
-    return all(map(is_app_anomaly, forbidden)) and not has_operations
 
 
 def run_row(experiment: Experiment, folder: Path, shared: SharedCluster) -> None:

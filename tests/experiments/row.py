@@ -9,7 +9,7 @@ from harness.core.verdict import Verdict
 from harness.journals.reasons import ReasonCode
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import Report
-from tests.suites.verdicts import assert_nothing_new, kinds_ruled
+from tests.suites.verdicts import assert_forbids, assert_nothing_new
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -43,9 +43,8 @@ def invalid(*forbidden: str, possible: Collection[str] = ()) -> Check:
     """Expect INVALID for these anomalies, and for no others but the `possible` ones."""
 
     def check(outcome: Outcome) -> None:
-        found = {name for name, _ in kinds_ruled(outcome.report, "forbidden")}
-        assert found - set(possible) == set(forbidden), outcome.report.reasons
-        assert outcome.report.verdict is Verdict.INVALID, outcome.report.reasons
+        assert_forbids(outcome.report, forbidden, possible)
+        is_invalid(outcome)
 
     return check
 

@@ -11,7 +11,7 @@ from harness.core.verdict import Verdict
 from harness.journals.run_dir import RunDir
 from harness.journals.verdict import read_verdict
 from harness.provision import apt
-from tests.suites.verdicts import kinds_ruled
+from tests.suites.verdicts import assert_forbids
 
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 PROGRAMS = Path(__file__).with_name("programs")
@@ -31,8 +31,7 @@ def verdict_of(done, store, *forbidden, possible=()):
     """Return a run's verdict, which must forbid these anomalies and at most the `possible` ones."""
     assert (store / "latest" / "verdict.json").is_file(), done.stderr
     report = read_verdict(RunDir((store / "latest").resolve()))
-    found = {name for name, _ in kinds_ruled(report, "forbidden")}
-    assert found - set(possible) == set(forbidden), report.reasons
+    assert_forbids(report, forbidden, possible)
     assert report.verdict is (Verdict.INVALID if forbidden else Verdict.VALID), report.reasons
     assert done.returncode == report.verdict.exit_code
     return report

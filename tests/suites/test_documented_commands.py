@@ -37,6 +37,7 @@ def test_each_documented_command_gives_its_expected_verdict(tmp_path, subtests):
 
 def check(command: str, folder: Path) -> None:
     if shutil.which("jq") is None:
+        # Only the manual's example needs jq, so the command still runs, without its pipe.
         command = command.partition(" | jq")[0]
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     variables = {**os.environ, "PATH": path, "CI": "1"}

@@ -25,6 +25,12 @@ def kinds_ruled(report, ruling):
     }
 
 
+def assert_forbids(report, forbidden, possible):
+    """Fail unless a report forbids these anomalies, and no others but the `possible` ones."""
+    found = {name for name, _ in kinds_ruled(report, "forbidden")}
+    assert found - set(possible) == set(forbidden), report.reasons
+
+
 def assert_nothing_new(run_dir, *, defects=None, undecided=(), reasons=()):
     """Fail unless a run is VALID but for matches of the catalogue, and return its verdict.
 

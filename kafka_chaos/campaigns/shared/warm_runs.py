@@ -11,6 +11,8 @@ from harness.core.support.progress import Say
 from harness.core.verdict import Verdict
 from harness.core.workload_hooks import workload_hooks
 from harness.journals.operations import OPERATIONS_JOURNAL
+from harness.journals.run_dir import RunDir
+from harness.journals.verdict import Report
 from harness.run.nemesis import plan
 from harness.run.runner import Runner
 from kafka_chaos.campaigns.shared.early_spark import EarlySpark
@@ -35,7 +37,8 @@ class WarmRuns:
         is_trusted = False
         try:
             result = run_and_verify(runner, master=self._master, spark=spark)
-            is_trusted = _cluster_was_correct(result)
+            is_decided = result.verdict is not Verdict.UNKNOWN
+            is_trusted = is_decided and left_cluster_intact(result.run_dir, result.report)
         finally:
             if not is_trusted:
                 self.close(say)
@@ -57,13 +60,11 @@ def _shares_cluster(scenario: Scenario, seed: int) -> bool:
     return has_program and not harms_data(scenario, seed)
 
 
-def _cluster_was_correct(result: RunResult) -> bool:
-    forbidden = [name for name, finding in result.report.anomalies.items() if finding.forbidden]
-    return (
-        result.verdict is not Verdict.UNKNOWN
-        and all(map(is_app_anomaly, forbidden))
-        and not (result.run_dir.path / OPERATIONS_JOURNAL).exists()
-    )
+def left_cluster_intact(run_dir: RunDir, report: Report) -> bool:
+    """Return whether a run has found no violation of the cluster, and made no operation on it."""
+    forbidden = [name for name, finding in report.anomalies.items() if finding.forbidden]
+    has_operations = (run_dir.path / OPERATIONS_JOURNAL).exists()
+    return all(map(is_app_anomaly, forbidden)) and not has_operations
 
 
 def failed_cases_first(scenario: Scenario, result: RunResult) -> Scenario:

@@ -14,10 +14,9 @@ from kafka_chaos.cli.commands import with_flag_spellings
 from kafka_chaos.cli.main import app
 from kafka_chaos.cli.night_file import TEMPLATE as NIGHT_TEMPLATE
 from tests import documented, stored_runs
+from tests.experiments.stand_ins import patch_stand_in, tarball_stand_in
 from tests.unit.campaign_fixture import any_version
 from tests.unit.faults.test_failpoint_plans import documented as documented_file
-from tests.unit.harness.core.test_distribution import tarball
-from tests.unit.harness.core.test_kafka_patch import write_jar
 from tests.unit.kafka_chaos.cli.test_offered_commands import why_refused
 
 __all__ = ["any_version"]
@@ -64,8 +63,8 @@ def readers_files(tmp_path_factory):
     shutil.copy(NIGHT_TEMPLATE, folder / "night.yaml")
     (folder / "client.properties").write_text("security.protocol=PLAINTEXT\n")
     shutil.copy(folder / "examples" / "compose.yaml", folder / "docker-compose.yml")
-    tarball(folder / "kafka.tgz")
-    write_jar(folder / "fix.jar")
+    (folder / "kafka.tgz").write_bytes(tarball_stand_in())
+    (folder / "fix.jar").write_bytes(patch_stand_in())
     run = stored_runs.unpack(stored_runs.DUPLICATE, folder / "runs")
     for name in ("latest", "RUN"):
         (folder / "runs" / name).symlink_to(run)
